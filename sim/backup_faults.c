@@ -25,7 +25,7 @@ enum {
     /* a hung request, two status exchanges and a base backup in progress */
     FAILOVER_MS = 40000,
     BACKOFF_MS = 90000,
-    COMPACTED_MS = 60000, /* twice the lifetime of a pin */
+    COMPACTED_MS = 60000, /* twice the lifetime of a hold */
     OVERLAP_MS = 150000,
     OVERLAP_ANSWER_MS = 1000,
     CLOCK_MS = 150000, /* long enough for several base backups */
@@ -130,15 +130,15 @@ static void uploader_failure(struct run *r)
     if (s == NULL || candidates(r) < (how == CUT_OFF ? 2 : 3)) {
         return;
     }
-    trace(r, "%s ships, and %s", s->name, descriptions[how]);
+    trace(r, "%s uploads, and %s", s->name, descriptions[how]);
     r->failed_uploader = s;
     fail_set(s, how, true);
     uint64_t end_ms = run_now_ms(r) + FAILOVER_MS;
-    write_and_expect(r, FAILOVER_MS, "when the member that ships fails");
+    write_and_expect(r, FAILOVER_MS, "when the uploader fails");
     /* A member that had just started uploading concurrently may yield once more before it takes
      * over. */
     uint64_t left_ms = end_ms > run_now_ms(r) + UPLOAD_MS ? end_ms - run_now_ms(r) : UPLOAD_MS;
-    write_and_expect(r, left_ms, "when another one ships");
+    write_and_expect(r, left_ms, "when another member uploads");
     fail_set(s, how, false);
     r->failed_uploader = NULL;
 }
@@ -163,7 +163,7 @@ static void repository_outage(struct run *r)
     struct buf body = BUF_INIT;
     trace(r, "the store is down");
     sim_bucket_down_set(r->bucket, true);
-    admin_put(r, "unshipped");
+    admin_put(r, "not-uploaded");
     (void)run_until(r, admin_is_idle, COMPACTED_MS);
     const struct wire_compaction_req req = {.revision = model_rev(r->model)};
     wire_compaction_req_encode(&body, &req);
@@ -241,7 +241,7 @@ static void concurrent_uploaders(struct run *r)
     if (one == NULL || one == leader) {
         return;
     }
-    trace(r, "%s ships, and the other followers do not hear it", one->name);
+    trace(r, "%s uploads, and the other followers do not hear it", one->name);
     sim_bucket_faults_set(r->bucket, &slow);
     for (int is_cut = 1; is_cut >= 0; is_cut--) {
         for (unsigned i = 0; i < r->slot_count; i++) {

@@ -9,7 +9,7 @@
 
 static void on_request_done(struct run_request *q)
 {
-    trace(q->run, "level of %s: %s", q->slot->name,
+    trace(q->run, "compatibility version of %s: %s", q->slot->name,
           q->req.err == 0 ? "done" : err_name(q->req.err));
 }
 

@@ -251,9 +251,9 @@ static void corrupt_leaves(struct run *r, struct run_slot *s)
 
 static bool is_file_clean(struct backend *b)
 {
-    struct backend_view *view = backend_view_pin(b);
+    struct backend_view *view = backend_view_acquire(b);
     int err = bolt_check(backend_view_tx(view), NULL, NULL);
-    backend_view_unpin(view);
+    backend_view_release(view);
     return err == 0;
 }
 

@@ -2,7 +2,7 @@
  *
  * Checks the database file of a running member.
  *
- * - Snapshot isolation: a view stays pinned over several checks, and its hash must not change.
+ * - Snapshot isolation: a view stays open over several checks, and its hash must not change.
  * - Page accounting: every page of the latest state is in a tree, free or pending. Free pages that
  *   startup did not scan for are found later.
  * - Record count: startup finds as many records as the last commit counted.
@@ -10,7 +10,7 @@
  * - Meta pages: at startup the file contains the pages of both meta pages (the older is the
  *   fallback), and the index file of each exists if this member wrote it.
  *
- * The view is pinned only while the member is serving, because shutdown waits for readers.
+ * The view is acquired only while the member is serving, because shutdown waits for readers.
  */
 #include "bolt/meta.h"
 #include "bolt/whole_file.h"
@@ -22,14 +22,14 @@
 #include "sim/run.h"
 
 enum {
-    VIEW_CHECKS = 3, /* number of checks for which a view stays pinned */
+    VIEW_CHECKS = 3, /* number of checks for which a view stays open */
     FILE_BYTES_MAX = 1 << 28,
 };
 
 void db_checker_release(struct run_slot *s)
 {
     if (s->pages.view != NULL) {
-        backend_view_unpin(s->pages.view);
+        backend_view_release(s->pages.view);
         s->pages.view = NULL;
     }
 }
@@ -45,11 +45,11 @@ static void check_view(struct run_slot *s)
     uint32_t hash = 0;
     int err = mvcc_hash_all(backend_view_tx(s->pages.view), &hash);
     if (err == ERR_CORRUPT || (err == 0 && hash != s->pages.hash)) {
-        run_fail(s->run, "snapshot isolation: %s overwrote pages of a pinned view", s->name);
+        run_fail(s->run, "snapshot isolation: %s overwrote pages of an open view", s->name);
     }
 }
 
-/* A pinned view keeps old pages allocated, so the checker releases its own first. */
+/* An open view keeps old pages allocated, so the checker releases its own first. */
 bool db_checker_files_are_small(struct run *r)
 {
     enum { SLACK_BYTES = 128 << 10 };
@@ -161,7 +161,7 @@ void db_checker_check(struct run_slot *s)
         db_checker_release(s);
     }
     s->pages.check_count = 0;
-    s->pages.view = backend_view_pin(b);
+    s->pages.view = backend_view_acquire(b);
     if (mvcc_hash_all(backend_view_tx(s->pages.view), &s->pages.hash) != 0) {
         db_checker_release(s);
         return;

@@ -24,9 +24,10 @@ enum {
 };
 
 static const char *const names[FAULT_COUNT] = {
-    "power",   "kill",     "stop",      "pause", "isolate", "split", "one-way", "slow-link",
-    "reset",   "messages", "slow-disk", "hang",  "error",   "full",  "drift",   "jump",
-    "members", "transfer", "defrag",    "level", "rot",     "sign",
+    "power",   "kill",           "stop",  "pause",    "isolate",   "split",
+    "one-way", "slow-link",      "reset", "messages", "slow-disk", "hang",
+    "error",   "full",           "drift", "jump",     "members",   "transfer",
+    "defrag",  "compat-version", "rot",   "sign",
 };
 
 const char *fault_name(enum run_fault f)

@@ -91,7 +91,7 @@ static void check_index_at_start(const struct sim_member *m)
 {
     struct core *c = driver_core(m->parts->driver);
     unsigned before = thread_role_set(THREAD_ALL);
-    struct backend_view *v = backend_view_pin(core_backend(c));
+    struct backend_view *v = backend_view_acquire(core_backend(c));
     struct mvcc_tx_source *src;
     if (mvcc_tx_source_open(backend_view_tx(v), &src) == 0) {
         struct record_reader r = {.records = mvcc_tx_source_of(src)};
@@ -99,7 +99,7 @@ static void check_index_at_start(const struct sim_member *m)
         ensure(mvcc_check_records(core_store(c), &records) || r.err != ERR_END);
         mvcc_tx_source_close(src);
     }
-    backend_view_unpin(v);
+    backend_view_release(v);
     (void)thread_role_set(before);
 }
 

@@ -219,8 +219,8 @@ struct run_slot {
 
     /* State of db_checker.c. */
     struct {
-        struct backend_view *view; /* pinned read transaction, or NULL */
-        uint32_t hash;             /* hash of the view's contents when it was pinned */
+        struct backend_view *view; /* open read transaction, or NULL */
+        uint32_t hash;             /* hash of the view's contents when it was acquired */
         unsigned check_count;
         /* the last two index files that its commits referenced */
         struct bolt_index_ref index_files[2];
@@ -484,11 +484,11 @@ void shutdown_end(struct run_slot *s);
 void shutdown_check_restart(struct run_slot *s);
 
 /* ---- db_checker.c ---- */
-/* Checks the database of a serving member, and pins a view for the following checks. */
+/* Checks the database of a serving member, and acquires a view for the following checks. */
 void db_checker_check(struct run_slot *s);
-/* Unpins the checker's view. Must be called before the member stops or crashes. */
+/* Releases the checker's view. Must be called before the member stops or crashes. */
 void db_checker_release(struct run_slot *s);
-/* Unpins all views. Returns true if every database file has shrunk to about its used size. */
+/* Releases all views. Returns true if every database file has shrunk to about its used size. */
 bool db_checker_files_are_small(struct run *r);
 /* Returns true if no serving member is compacting. */
 bool db_checker_compactions_are_done(struct run *r);

@@ -557,7 +557,7 @@ static const struct scenario scenarios[] = {
      BIT(FAULT_DISK_STALL) | BIT(FAULT_SLOW_DISK) | CRASHES, 3, lagging_wal},
     {"uncached-pages", "docs/internals/storage.md: apply stalls, Raft runs", BIT(FAULT_SLOW_DISK),
      3, uncached_pages},
-    {"compaction-pinned", "docs/internals/storage.md: deletion waits for the oldest reader",
+    {"compaction-held", "docs/internals/storage.md: deletion waits for the oldest reader",
      BIT(FAULT_SLOW_LINK) | BIT(FAULT_DEFRAG), 3, compacting_watched},
     {"large-ranges", "the same, for reads", BIT(FAULT_SLOW_DISK), 3, large_ranges},
     {"large-deletes", "range deletions run in steps", BIT(FAULT_KILL), 3, large_deletes},

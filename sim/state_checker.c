@@ -553,7 +553,7 @@ void state_checker_check_files(struct run *r, struct run_slot *s)
 
 static bool content_equal(const struct run *r, struct core *c, const struct model_record *rec)
 {
-    struct backend_view *view = backend_view_pin(core_backend(c));
+    struct backend_view *view = backend_view_acquire(core_backend(c));
     struct backend_record got;
     const struct backend_rev rev = {.main = rec->rev, .sub = (int64_t)rec->sub};
     struct wire_kv kv;
@@ -569,7 +569,7 @@ static bool content_equal(const struct run *r, struct core *c, const struct mode
     if (err == 0) {
         backend_record_release(&got);
     }
-    backend_view_unpin(view);
+    backend_view_release(view);
     (void)r;
     return is_equal;
 }

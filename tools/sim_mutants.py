@@ -42,7 +42,7 @@ static struct bolt_frame *correct_bit(struct bolt_tx *tx, struct page_ref ref)
     if (verify_extent(f, ref.checksum, NULL) == 0) {
         return f;
     }
-    frame_unpin(f);
+    frame_unref(f);
     return NULL;
 }
 '''
@@ -273,7 +273,7 @@ MUTANTS = [
     ('backup-stuck', 'a member that cannot reach the repository stays uploader although others can', 'backed-up',
      [('src/member/backup/uploader/uploader_election.c', '(w->is_failing ? 8U : 0)', '0U')]),
     ('backup-holds-compaction', 'a compaction waits for a repository that is down', 'backed-up',
-     [('src/member/backup/uploader/uploader.c', 'if (s->has_pin && now - s->pin_ms > UPLOADER_PIN_MS) {', 'if (s->pin_ms == UINT64_MAX) {')]),
+     [('src/member/backup/uploader/uploader.c', 'if (s->has_hold && now - s->hold_ms > UPLOADER_HOLD_MS) {', 'if (s->hold_ms == UINT64_MAX) {')]),
     ('backup-inexact', 'guarantee 1: `latest` returns the point before a gap', 'backup/model',
      [('src/member/backup/repository/chain.c', 'return obstacle != NULL || out->revision < p->revision ? ERR_NOT_FOUND : 0;',
        'out->revision = p->revision;\n    return 0;')]),
@@ -338,7 +338,7 @@ MUTANTS = [
     ('stop-unfinished', 'a shutdown does not finish accepted requests', 'shutdown-fails-no-write',
      [('src/member/core/stop.c', '(c->now_ms < c->stop.linger_until_ms || has_work)', '(c->now_ms < c->stop.linger_until_ms && !has_work)')]),
     ('read-under-compaction', 'a compaction removes records that a read in flight still needs', 'mvcc/compact',
-     [('src/store/mvcc/compact.c', 's->unattached_hashes > 0 || is_pinned_below(s, c->target) ?', 's->unattached_hashes > 0 || is_pinned_below(s, 0) ?')]),
+     [('src/store/mvcc/compact.c', 's->unattached_hashes > 0 || has_hold_below(s, c->target) ?', 's->unattached_hashes > 0 || has_hold_below(s, 0) ?')]),
     ('half-sealed', 'a partial range deletion is committed to the database file', 'large-deletes',
      [('src/store/backend/backend.c', 'b->in_multistep ? b->multistep_start : current_mark(t)', 'current_mark(t)')]),
     ('repair-by-agreement', 'records that fail the page checksum are accepted when two peers agree', 'corrupt-and-lagging',

@@ -97,7 +97,7 @@ static void on_send_snapshot(void *arg, const struct driver_snapshot *s)
     size_t bytes = (size_t)bolt_tx_size_bytes(tx);
     int err = bolt_copy_read(tx, 0, buf_extend(&p->db, bytes), bytes);
     ensure(err == 0);
-    backend_view_unpin(s->view);
+    backend_view_release(s->view);
     m->snapshots_sent++;
     list_push_back(&f->packets, &p->node);
 }

@@ -261,7 +261,7 @@ static int record_read(struct backend *b, struct backend_rev rev, struct backend
     }
     b->refs++;
     *out = (struct backend_record){.value = {r->bytes, r->len}};
-    out->pin.frame = (struct bolt_frame *)(void *)b;
+    out->page.frame = (struct bolt_frame *)(void *)b;
     return 0;
 }
 
@@ -282,7 +282,7 @@ void backend_record_multi_get(struct backend *b, const struct backend_rev *revs,
 
 void backend_record_release(struct backend_record *r)
 {
-    struct backend *b = (struct backend *)(void *)r->pin.frame;
+    struct backend *b = (struct backend *)(void *)r->page.frame;
     if (b != NULL) {
         ensure(b->refs > 0);
         b->refs--;
@@ -292,12 +292,12 @@ void backend_record_release(struct backend_record *r)
 
 /* A view is not a snapshot and shows the current state. That is sufficient for readers of records
  * that are not removed meanwhile. */
-struct backend_view *backend_view_pin(struct backend *b)
+struct backend_view *backend_view_acquire(struct backend *b)
 {
     return (struct backend_view *)(void *)b;
 }
 
-void backend_view_unpin(struct backend_view *v)
+void backend_view_release(struct backend_view *v)
 {
     (void)v;
 }

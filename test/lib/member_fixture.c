@@ -403,7 +403,7 @@ static int read_plan(struct member_fixture *m, struct mvcc_plan *plan, struct bu
         if (err == ERR_COLD) {
             struct mvcc_fragment *slice;
             err = mvcc_plan_fragment(plan, 1 << 16, &slice);
-            struct backend_view *v = backend_view_pin(core_backend(driver_core(m->driver)));
+            struct backend_view *v = backend_view_acquire(core_backend(driver_core(m->driver)));
             if (err == 0) {
                 err = mvcc_fragment_read(slice, v);
             }
@@ -412,7 +412,7 @@ static int read_plan(struct member_fixture *m, struct mvcc_plan *plan, struct bu
                 err = ERR_AGAIN;
             }
             mvcc_fragment_destroy(slice);
-            backend_view_unpin(v);
+            backend_view_release(v);
         }
     }
     return err;
@@ -543,7 +543,7 @@ static int pin_quiescent_view(struct member_fixture *m, struct pending_request *
             backend_position(b) == backend_committed_position(b)) {
             return 0;
         }
-        backend_view_unpin(a->as.view.view);
+        backend_view_release(a->as.view.view);
         mf_wait_ms(m, STEP_MS);
     }
     return m->is_failed ? ERR_CLOSED : ERR_TIMED_OUT;
@@ -558,7 +558,7 @@ int mf_verify(struct member_fixture *m, struct buf *error)
         return err;
     }
     err = verify_view(m, a.as.view.view, error);
-    backend_view_unpin(a.as.view.view);
+    backend_view_release(a.as.view.view);
     struct core *core = driver_core(m->driver);
     core_check(core);
     mvcc_check(core_store(core));

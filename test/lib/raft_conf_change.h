@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Encodes a raftpb.ConfChangeV2 for tests. Like etcd, Cairn decodes that message but never proposes it.
+ * Encodes a raftpb.ConfChangeV2 for tests. Like etcd, Cairn decodes that message but never proposes
+ * it.
  */
 #ifndef TEST_RAFT_CONF_CHANGE_H
 #define TEST_RAFT_CONF_CHANGE_H

@@ -70,7 +70,7 @@
 /* Reads (architecture.md, Read path). */
 /* Size of one uncached read job, and of one burst of a streamed response. */
 #define LIMIT_PLAN_CHUNK_BYTES (1u << 20)
-#define LIMIT_PLAN_PIN_MS 60000   /* a reader that takes longer is reset */
+#define LIMIT_PLAN_HOLD_MS 60000  /* a reader that takes longer is reset */
 #define LIMIT_WATCHES 4194304     /* across all streams of a member; about 250 bytes each */
 #define LIMIT_WATCH_KEY_BYTES 256 /* this many key bytes count as one more watch */
 /* per connection, even under memory pressure (http/client_quota.h) */

@@ -19,7 +19,8 @@
  * the job owns the data that it was given. exec, timers and net are for the main thread only.
  * Any thread may use clock, rand and disk; a file allows one writer and concurrent readers.
  * Functions check their caller with assert_thread (base/thread_role.h). The os module adds
- * private threads for large socket sends, the audit log and log compression.
+ * private threads for large socket sends, the audit log, log compression and the name lookup of the
+ * trace collector.
  */
 #ifndef ENV_ENV_H
 #define ENV_ENV_H
@@ -291,8 +292,8 @@ struct env_conn {
 
 /* Keeps the bytes of a zero-copy write valid. `release` is called on the main thread when they are
  * no longer needed. */
-struct env_pinned_buf {
-    void (*release)(struct env_pinned_buf *k);
+struct env_lent_buf {
+    void (*release)(struct env_lent_buf *k);
 };
 
 struct env_conn_ops {
@@ -300,9 +301,9 @@ struct env_conn_ops {
      * Pass all output of a loop iteration in one call, which costs one system call. */
     void (*write)(struct env_conn *c, const struct slice *parts, size_t count);
     /* Like write, but without copying, for large data. The bytes and the `parts` array must stay
-     * valid until `pinned` is released, which may happen before this returns. May be NULL. */
+     * valid until `lent` is released, which may happen before this returns. May be NULL. */
     void (*write_zero_copy)(struct env_conn *c, const struct slice *parts, size_t count,
-                            struct env_pinned_buf *pinned);
+                            struct env_lent_buf *lent);
     /* Returns the bytes queued after the data that is being sent. The caller must bound them
      * (LIMIT_CONN_OUT_BYTES). */
     size_t (*queued)(struct env_conn *c);

@@ -206,15 +206,15 @@ static void conn_write(struct env_conn *base, const struct slice *parts, size_t 
 }
 
 static void conn_write_zero_copy(struct env_conn *base, const struct slice *parts, size_t count,
-                                 struct env_pinned_buf *pinned)
+                                 struct env_lent_buf *lent)
 {
     struct os_conn *c = conn_of(base);
     os_assert_owner(os_env_of_net(&c->net->base));
     if ((c->state == CONN_OPEN || c->state == CONN_CONNECTING) && !c->is_half_closed) {
-        os_send_queue_write_zero_copy(c, parts, count, pinned);
+        os_send_queue_write_zero_copy(c, parts, count, lent);
         poll_update(c);
     } else {
-        pinned->release(pinned);
+        lent->release(lent);
     }
 }
 

@@ -58,7 +58,7 @@ struct os_connect;
 
 /* Initializes an empty queue. */
 void os_send_queue_init(struct os_send_queue *o);
-/* Discards unsent data and releases pinned buffers. */
+/* Discards unsent data and releases lent buffers. */
 void os_send_queue_deinit(struct os_send_queue *o);
 /* Returns the number of unsent bytes. */
 size_t os_send_queue_unsent(const struct os_conn *c);
@@ -66,9 +66,9 @@ size_t os_send_queue_unsent(const struct os_conn *c);
 size_t os_send_queue_waiting(const struct os_conn *c);
 /* Sends what the socket accepts now and copies the rest. */
 void os_send_queue_write(struct os_conn *c, const struct slice *parts, size_t count);
-/* Queues the data without copying if possible. Releases `pinned` when it is no longer needed. */
+/* Queues the data without copying if possible. Releases `lent` when it is no longer needed. */
 void os_send_queue_write_zero_copy(struct os_conn *c, const struct slice *parts, size_t count,
-                                   struct env_pinned_buf *pinned);
+                                   struct env_lent_buf *lent);
 /* Sends more queued data. The caller must call os_conn_on_sent afterward. */
 void os_send_queue_flush(struct os_conn *c);
 

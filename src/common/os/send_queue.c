@@ -30,7 +30,7 @@ enum { SEND_IOV_MAX = 64, COPY_BUFFER_KEEP_BYTES = 65536 };
 
 struct send_chunk {
     struct list_node node;
-    struct env_pinned_buf *pinned;
+    struct env_lent_buf *lent;
     const struct slice *parts; /* starts at the first part that is not completely sent */
     size_t count;
     size_t off; /* bytes of that part already sent */
@@ -62,7 +62,7 @@ static void chunk_free(struct os_send_queue *o, struct send_chunk *p)
 {
     list_remove(&p->node);
     o->chunk_bytes -= p->left;
-    p->pinned->release(p->pinned);
+    p->lent->release(p->lent);
     mem_free(p);
 }
 
@@ -230,17 +230,17 @@ void os_send_queue_write(struct os_conn *c, const struct slice *parts, size_t co
 }
 
 void os_send_queue_write_zero_copy(struct os_conn *c, const struct slice *parts, size_t count,
-                                   struct env_pinned_buf *pinned)
+                                   struct env_lent_buf *lent)
 {
     struct os_send_queue *o = &c->out;
     if (copied_unsent(o) > 0 || c->state != CONN_OPEN ||
         !os_env_of_net(&c->net->base)->exec.has_workers) {
         os_send_queue_write(c, parts, count);
-        pinned->release(pinned);
+        lent->release(lent);
         return;
     }
     struct send_chunk *p = mem_alloc(sizeof(*p));
-    *p = (struct send_chunk){.pinned = pinned, .parts = parts, .count = count};
+    *p = (struct send_chunk){.lent = lent, .parts = parts, .count = count};
     for (size_t i = 0; i < count; i++) {
         p->left += parts[i].len;
     }

@@ -38,8 +38,8 @@ MUST_USE int wire_pb_unpack(const ProtobufCMessageDescriptor *desc, struct slice
 MUST_USE int wire_pb_unpack_borrowed(const ProtobufCMessageDescriptor *desc, struct slice in,
                                      struct arena *a, ProtobufCMessage *out);
 
-/* Copies `text` into `a` for a `string` field. Each NUL or byte of invalid UTF-8 becomes '?', because
- * a decoder would reject the whole message. */
+/* Copies `text` into `a` for a `string` field. Each NUL or byte of invalid UTF-8 becomes '?',
+ * because a decoder would reject the whole message. */
 char *wire_pb_string(struct arena *a, struct slice text);
 /* Returns the encoded size of `m`. */
 size_t wire_pb_size(const ProtobufCMessage *m);

@@ -121,7 +121,7 @@ struct semver core_storage_version(const struct core *c)
 
 enum compat_version core_compat_version(const struct core *c)
 {
-    return c->config.level->rules->compat_version;
+    return c->config.compat->rules->compat_version;
 }
 
 struct schema_downgrade core_downgrade(const struct core *c)

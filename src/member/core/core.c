@@ -18,7 +18,7 @@
 
 static void config_copy(struct core *c, const struct core_config *config)
 {
-    ensure(config->level != NULL);
+    ensure(config->compat != NULL);
     c->config = *config;
     c->member_id = config->replica.member_id;
     c->name = mem_strdup(config->name);
@@ -70,7 +70,7 @@ static struct state_machine *make_machine(const struct core *c, const struct cor
     ensure(st.applied == boot->epoch->schema.consistent_index);
     const struct state_machine_config mc = {
         .member_id = c->member_id,
-        .compat_version = c->config.level,
+        .compat_version = c->config.compat,
         .max_learners = c->config.max_learners,
         .ignore_unknown_members = c->config.ignore_unknown_members,
         .compaction_batch = c->config.compaction_batch,
@@ -240,7 +240,7 @@ static void on_job_done(struct core *c, struct core_job *job)
         }
     }
     if (job->view != NULL) {
-        backend_view_unpin(job->view);
+        backend_view_release(job->view);
     }
     mem_free(job);
 }
@@ -545,7 +545,7 @@ void core_status(const struct core *c, struct core_status *out)
         .quota = c->config.quota_bytes,
         .leader_changes = replica_leader_changes(c->replica),
         .snapshot_index = replica_snapshot_index(c->replica),
-        .level = core_compat_version(c),
+        .compat_version = core_compat_version(c),
     };
     ensure(out->applied <= out->committed);
     replica_status(c->replica, &out->raft);

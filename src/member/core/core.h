@@ -44,7 +44,7 @@ struct core_config {
     const char *const *client_urls; /* published at startup; copied */
     size_t client_url_count;
     /* the member's compatibility version; outlives the core, which is its only writer */
-    struct compat_state *level;
+    struct compat_state *compat;
     /* raise the compatibility version at startup, like an etcd whose binary was upgraded */
     bool auto_upgrade;
     bool has_inherited_version; /* the cluster version comes from a restored snapshot */
@@ -95,7 +95,7 @@ struct core_snapshot_send {
     uint64_t start_ms;     /* private: end of the backoff */
 };
 
-/* Frees `s` and unpins its view, if it still has one. `s` must not be in a list. */
+/* Frees `s` and releases its view, if it still has one. `s` must not be in a list. */
 void core_snapshot_send_free(struct core_snapshot_send *s);
 
 /* ---- events ---- */
@@ -119,7 +119,7 @@ enum core_job_kind {
 struct core_job {
     struct list_node node;
     enum core_job_kind kind;
-    struct backend_view *view; /* pinned for the job */
+    struct backend_view *view; /* acquired for the job */
     struct mvcc_plan *sort;
     struct mvcc_fetch *fetch;
     struct mvcc_values *values; /* destination of the fetch */
@@ -282,7 +282,7 @@ struct core_status {
     uint64_t leases_granted; /* applied grants; leases_revoked counts applied revocations */
     uint64_t leases_revoked;
     uint64_t snapshot_index;
-    enum compat_version level;
+    enum compat_version compat_version;
 };
 
 /* Fills `out` with the current status. A fenced member reports itself as a follower without a

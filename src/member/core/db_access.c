@@ -145,9 +145,9 @@ uint32_t core_open_views(struct core *c)
 
 /* ---- integrity checks and repair ---- */
 
-struct backend_view *core_pin_view(struct core *c)
+struct backend_view *core_acquire_view(struct core *c)
 {
-    return backend_view_pin(core_backend(c));
+    return backend_view_acquire(core_backend(c));
 }
 
 size_t core_compaction_hashes(struct core *c, struct mvcc_hash_value out[MVCC_HASHES_MAX])

@@ -93,9 +93,9 @@ uint32_t core_open_views(struct core *c);
 
 /* ---- integrity checks and repair ---- */
 
-/* Pins a read-only view of the last commit, which any thread may read. It survives a replacement of
- * the database. Release it with backend_view_unpin. */
-struct backend_view *core_pin_view(struct core *c);
+/* Acquires a read-only view of the last commit, which any thread may read. It survives a
+ * replacement of the database. Release it with backend_view_release. */
+struct backend_view *core_acquire_view(struct core *c);
 /* Copies the cached compaction hashes to `out`, oldest first, and returns their number. */
 size_t core_compaction_hashes(struct core *c, struct mvcc_hash_value out[MVCC_HASHES_MAX]);
 /* Returns the counts of corrupt pages in the database file (bolt_db_corruption). */
@@ -120,7 +120,7 @@ int64_t core_first_buffered_rev(struct core *c);
  * without waiting for the batch interval. */
 bool core_poll_index_committed(struct core *c, raft_index index);
 /* Returns the MVCC store, for the backup uploader only; borrowed. The uploader follows the store's
- * history and pins revisions against compaction. Narrow functions would only rename that
+ * history and holds revisions against compaction. Narrow functions would only rename that
  * interface. */
 struct mvcc_store *core_store_for_backup(struct core *c);
 

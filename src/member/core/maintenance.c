@@ -5,8 +5,8 @@
  *
  * The newest state is partly in the write buffer, but workers read only the file. A request
  * therefore forces a commit and waits until the file holds everything that was applied when it
- * started. It then pins the newest view, which a worker reads while the member continues. A hash
- * visits every key on the main thread and on a shared worker, so only one runs at a time.
+ * started. It then acquires the newest view, which a worker reads while the member continues. A
+ * hash visits every key on the main thread and on a shared worker, so only one runs at a time.
  *
  * Invariants:
  * - K1 A request stays in its list until it completes, even while its job runs.
@@ -230,7 +230,7 @@ static void compaction_run(struct core *c)
     struct mvcc_hash *hash;
     if (c->is_short_of_space) {
         state_machine_compact_skip_hash(
-            c->machine); /* it needs a commit, and its view pins free pages */
+            c->machine); /* it needs a commit, and its view blocks free pages */
     }
     bool has_more = state_machine_compact_step(c->machine, &hash);
     c->maintenance.has_more = c->maintenance.has_more || has_more;

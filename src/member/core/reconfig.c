@@ -201,7 +201,7 @@ static int entry_propose(struct core *c, struct core_member_change *r)
         .node_id = r->member_id,
         .context = buf_slice(&json),
     };
-    raftpb_conf_change_encode(&bytes, &cc, c->config.level->rules->encoding);
+    raftpb_conf_change_encode(&bytes, &cc, c->config.compat->rules->encoding);
     int err = core_propose_change(c, &r->req, buf_slice(&bytes));
     buf_deinit(&json);
     buf_deinit(&bytes);

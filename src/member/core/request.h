@@ -140,7 +140,7 @@ struct core_hash {
 
 struct core_view {
     struct core_request req;
-    struct backend_view *view; /* output: on success the caller must unpin it */
+    struct backend_view *view; /* output: on success the caller must release it */
 };
 
 struct core_defrag {

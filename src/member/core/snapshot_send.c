@@ -4,8 +4,8 @@
  * (integrity/corrupt_db_replace.h), and reads old entries from the WAL.
  *
  * A snapshot must show one consistent state while the member keeps applying. It is the newest view,
- * pinned once the file holds everything that was applied at the time of the request. A worker reads
- * the index, term, members and v2 JSON from that same view.
+ * acquired once the file holds everything that was applied at the time of the request. A worker
+ * reads the index, term, members and v2 JSON from that same view.
  *
  *     waiting (for the commit) -> a job reads the metadata -> ready -> transport
  *
@@ -28,7 +28,7 @@ void core_snapshot_send_free(struct core_snapshot_send *s)
 {
     ensure(!list_node_is_linked(&s->node));
     if (s->view != NULL) {
-        backend_view_unpin(s->view);
+        backend_view_release(s->view);
     }
     buf_deinit(&s->v2_json);
     mem_free(s);

@@ -39,7 +39,7 @@ void version_short(struct semver v, char out[SEMVER_TEXT_MAX])
 static struct semver own_version(const struct core *c)
 {
     struct semver v = {0};
-    const char *text = c->config.level->rules->server_version;
+    const char *text = c->config.compat->rules->server_version;
     int err = semver_parse(slice_cstr(text), &v);
     ensure(err == 0);
     return v;
@@ -123,7 +123,7 @@ version_range_of(const struct core *c, const struct core_member_version *version
 {
     const struct membership *ms = state_machine_members(c->machine);
     struct semver cluster = apply_cluster_version(state_machine_applier(c->machine));
-    bool is_urgent = is_inherited(c) && !compat_pin_allows(c->config.level->pin, cluster);
+    bool is_urgent = is_inherited(c) && !compat_pin_allows(c->config.compat->pin, cluster);
     struct version_range all = {.low = {0}};
     size_t known = 0, known_voters = 0;
     for (size_t i = 0; i < ms->count; i++) {
@@ -291,7 +291,7 @@ static void enforce_pin(struct core *c)
     struct buf reason = BUF_INIT;
     struct semver cluster = apply_cluster_version(state_machine_applier(c->machine));
     if (c->versions.is_published && !is_inherited(c) &&
-        compat_pin_check(c->config.level->pin, cluster, "the cluster", &reason) != 0) {
+        compat_pin_check(c->config.compat->pin, cluster, "the cluster", &reason) != 0) {
         log_error("this member cannot run in its cluster", LOG_STR("error", buf_cstr(&reason)));
         core_fail(c, ERR_VERSION, "checking --compatibility-version against the cluster version");
     }
@@ -315,11 +315,11 @@ bool core_consume_wants_versions(struct core *c)
 
 /* ---- compatibility version ---- */
 
-static void set_compat_version(struct core *c, enum compat_version level)
+static void set_compat_version(struct core *c, enum compat_version compat_version)
 {
     assert_thread(THREAD_MAIN); /* other modules only read it */
-    const struct compat_rules *from = c->config.level->rules, *pin = c->config.level->pin;
-    const struct compat_rules *to = pin != NULL ? pin : compat_rules(level);
+    const struct compat_rules *from = c->config.compat->rules, *pin = c->config.compat->pin;
+    const struct compat_rules *to = pin != NULL ? pin : compat_rules(compat_version);
     if (to == from) {
         return;
     }
@@ -327,7 +327,7 @@ static void set_compat_version(struct core *c, enum compat_version level)
     log_info(is_up ? "raising the compatibility version of this member"
                    : "lowering the compatibility version of this member",
              LOG_STR("from", from->server_version), LOG_STR("to", to->server_version));
-    c->config.level->rules = to;
+    c->config.compat->rules = to;
     if (is_up && !to->accepts_v2_entries) {
         /* drops v2 entries, which would crash an etcd of this version */
         replica_force_save(c->replica, true);
@@ -337,7 +337,7 @@ static void set_compat_version(struct core *c, enum compat_version level)
 void core_compat_follow_cluster(struct core *c, bool is_new)
 {
     struct semver cluster = apply_cluster_version(state_machine_applier(c->machine));
-    const struct compat_rules *pin = c->config.level->pin;
+    const struct compat_rules *pin = c->config.compat->pin;
     if (pin != NULL) {
         set_compat_version(c, pin->compat_version);
         /* A downgrade does not stop a running member, which could cost the quorum. */
@@ -364,8 +364,8 @@ void core_compat_check(const struct core *c)
 {
     struct semver cluster = apply_cluster_version(state_machine_applier(c->machine));
     enum compat_version now = core_compat_version(c);
-    if (c->config.level->pin != NULL) {
-        ensure(c->config.level->rules == c->config.level->pin);
+    if (c->config.compat->pin != NULL) {
+        ensure(c->config.compat->rules == c->config.compat->pin);
         return;
     }
     ensure(semver_is_undecided(cluster) ||

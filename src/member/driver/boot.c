@@ -277,17 +277,19 @@ static int detect_compat_version(struct boot *b, struct semver cluster)
     struct semver none = {0};
     struct semver storage =
         schema_of(b)->has_storage_version ? schema_of(b)->storage_version : none;
-    enum compat_version level;
-    int err = compat_detect(storage, cluster, &level);
+    enum compat_version compat_version;
+    int err = compat_detect(storage, cluster, &compat_version);
     /* no version was stored yet, so infer it from the WAL entries */
     if (err == ERR_NOT_FOUND) {
-        level = has_v2_entries(b) ? COMPAT_3_5 : COMPAT_LATEST;
+        compat_version = has_v2_entries(b) ? COMPAT_3_5 : COMPAT_LATEST;
         err = 0;
     }
     if (err == 0) {
         /* The core raises a lower version to the pin, as in a rolling upgrade. */
         const struct compat_rules *pin = b->d->compat.pin;
-        b->d->compat.rules = pin != NULL && pin->compat_version < level ? pin : compat_rules(level);
+        b->d->compat.rules = pin != NULL && pin->compat_version < compat_version
+                                 ? pin
+                                 : compat_rules(compat_version);
         return 0;
     }
     char text[SEMVER_TEXT_MAX];
@@ -416,7 +418,7 @@ static int make_core(struct boot *b)
         .name = dc->name,
         .client_urls = (const char *const *)client_urls.items,
         .client_url_count = client_urls.count,
-        .level = &d->compat,
+        .compat = &d->compat,
         .auto_upgrade = dc->auto_upgrade,
         .has_inherited_version = pin_check_is_version_inherited(&b->snap, &b->contents),
         .request_bytes_max = dc->request_bytes_max,

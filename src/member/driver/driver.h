@@ -40,7 +40,7 @@ struct driver_snapshot {
     const struct raft_snapshot_meta *meta; /* describes the view; borrowed */
     struct slice v2_json;                  /* borrowed */
     /* The callee owns this reference. It reads the file with bolt_copy_read(backend_view_tx(view),
-     * ...) on a worker, then calls backend_view_unpin on the main thread. */
+     * ...) on a worker, then calls backend_view_release on the main thread. */
     struct backend_view *view;
     bool is_for_resync; /* from driver_serve_resync; must not reach the receiver's Raft */
 };

@@ -729,8 +729,8 @@ static void work_retry(struct env_timer *t)
     /* A corrupt page that a commit has replaced is never repaired. The values that a committed entry
      * needs are in the newest view too. */
     if (job->kind == CORE_JOB_FETCH && job->request == NULL && w->db == w->driver->db) {
-        backend_view_unpin(job->view);
-        job->view = backend_view_pin(w->db->backend);
+        backend_view_release(job->view);
+        job->view = backend_view_acquire(w->db->backend);
     }
     w->driver->env->exec->ops->submit(w->driver->env->exec, ENV_THREAD_WORKER, &w->job);
 }
@@ -754,11 +754,11 @@ static void hash_continue(struct env_timer *t)
         d->env->exec->ops->timer_start(d->env->exec, &w->retry, HASH_BUDGET_RETRY_MS);
         return;
     }
-    /* An old view would pin free pages. The newest one has the same records up to the compaction
+    /* An old view would block free pages. The newest one has the same records up to the compaction
      * revision, because the compaction removes nothing until its hash ends. */
     if (w->db == d->db) {
-        backend_view_unpin(w->core_job->view);
-        w->core_job->view = backend_view_pin(w->db->backend);
+        backend_view_release(w->core_job->view);
+        w->core_job->view = backend_view_acquire(w->db->backend);
     }
     d->env->exec->ops->submit(d->env->exec, ENV_THREAD_WORKER, &w->job);
 }

@@ -6,7 +6,7 @@
  * have lost the same data.
  *
  * A worker reads STEP_BYTES, and then the scrub pauses, so that one pass takes scrub_ms. For 8 GB
- * and one week that is 14 KB/s. Each step reads the newest view, so no old pages are pinned.
+ * and one week that is 14 KB/s. Each step reads the newest view, so no old pages stay allocated.
  * Ordinary commits rewrite the pages that can be repaired (backend/online_defrag.c).
  *
  * Two kinds of pass run faster. They pause only as long as the last step took, so they use at most
@@ -199,7 +199,7 @@ static void scrub_done(struct env_job *job)
     struct scrub_job *s = &d->scrub;
     ensure(s->view != NULL);
     report_corruption(d);
-    backend_view_unpin(s->view);
+    backend_view_release(s->view);
     s->view = NULL;
     s->took_ms = env_mono_ms(d->env) - s->began_ms;
     report_freelist(d);
@@ -258,7 +258,7 @@ static void on_pause_over(struct env_timer *t)
         d->env->exec->ops->timer_start(d->env->exec, &s->pause, RATE_LIMITER_STEP_MS);
         return;
     }
-    s->view = backend_view_pin(core_backend(d->core));
+    s->view = backend_view_acquire(core_backend(d->core));
     s->began_ms = env_mono_ms(d->env);
     s->job.run = scrub_run;
     s->job.done = scrub_done;
@@ -291,7 +291,7 @@ void driver_scrub_end(struct driver *d)
 void driver_scrub_deinit(struct driver *d)
 {
     if (d->scrub.view != NULL) { /* only after a simulated power failure */
-        backend_view_unpin(d->scrub.view);
+        backend_view_release(d->scrub.view);
     }
     bolt_scrub_deinit(&d->scrub.position);
 }

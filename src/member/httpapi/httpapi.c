@@ -85,7 +85,7 @@ static void handle_version(void *arg, struct net_http_req *req)
     buf_printf(&out, "{\"etcdserver\":\"%s\"",
                driver_compat_version(api->o.driver)->rules->server_version);
     append_version(&out, "etcdcluster", core_cluster_version(core), "not_decided");
-    if (compat_rules(st.level)->version_has_storage) {
+    if (compat_rules(st.compat_version)->version_has_storage) {
         append_version(&out, "storage", core_storage_version(core), "unknown");
     }
     buf_append_byte(&out, '}');

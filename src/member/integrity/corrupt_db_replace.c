@@ -14,7 +14,7 @@ enum { DIR_MODE = 0700 };
 
 struct db_info {
     raft_index index;
-    enum compat_version level;
+    enum compat_version compat_version;
 };
 
 static int read_db_info(struct env_disk *disk, const char *path, struct db_info *out)
@@ -30,8 +30,8 @@ static int read_db_info(struct env_disk *disk, const char *path, struct db_info 
     if (err == 0) {
         out->index = schema.consistent_index;
         if (compat_detect(schema.has_storage_version ? schema.storage_version : none,
-                          schema.cluster_version, &out->level) != 0) {
-            out->level = COMPAT_LATEST;
+                          schema.cluster_version, &out->compat_version) != 0) {
+            out->compat_version = COMPAT_LATEST;
         }
     }
     schema_boot_deinit(&schema);
@@ -194,7 +194,7 @@ int db_replace_install(struct db_replace *l, const struct raft_message *m, struc
     int err = read_db_info(l->disk, path, &received);
     mem_free(path);
     if (err == 0) {
-        err = record_in_wal(l, m, v2_json, compat_rules(received.level)->encoding);
+        err = record_in_wal(l, m, v2_json, compat_rules(received.compat_version)->encoding);
     }
     err = err != 0 ? err : keep_old_file(l);
     err = err != 0 ? err : resync_marker_set(l->disk, l->data_dir, RESYNC_MARKER_NONE);

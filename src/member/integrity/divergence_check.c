@@ -321,7 +321,7 @@ static void digest_done(struct env_job *job)
                                         .compaction = j->digest.compaction,
                                         .hash = j->digest.hash};
     ensure(j->request != NULL ? c->responses > 0 : c->is_reading);
-    backend_view_unpin(j->view);
+    backend_view_release(j->view);
     if (j->request != NULL) {
         c->responses--;
         peer_done(j, &own);
@@ -344,7 +344,7 @@ static void digest_start(struct divergence_check *c, const struct digest_request
     j->owner = c;
     j->request = request;
     j->chunk = *chunk;
-    j->view = core_pin_view(core_of(c));
+    j->view = core_acquire_view(core_of(c));
     j->job.run = digest_run;
     j->job.done = digest_done;
     exec_of(c)->ops->submit(exec_of(c), ENV_THREAD_WORKER, &j->job);

@@ -216,7 +216,7 @@ static void find_done(struct env_job *job)
 {
     struct page_repair *p = container_of(job, struct page_repair, job);
     ensure(p->count <= PAGE_REPAIR_LEAVES_MAX);
-    backend_view_unpin(p->view);
+    backend_view_release(p->view);
     p->view = NULL;
     if (p->is_stopped) {
         round_clear(p);
@@ -242,7 +242,7 @@ static void on_timer(struct env_timer *t)
         return;
     }
     ensure(p->view == NULL);
-    p->view = core_pin_view(core_of(p));
+    p->view = core_acquire_view(core_of(p));
     p->current = p->next_member = 0;
     p->repaired_count = p->rejected = 0;
     p->job.run = find_run;
@@ -299,7 +299,7 @@ static void records_done(struct env_job *job)
     struct records_job *r = container_of(job, struct records_job, job);
     struct page_repair *p = r->owner;
     ensure(p->responses > 0 && p->responses <= PAGE_REPAIR_RESPONSES_MAX);
-    backend_view_unpin(r->view);
+    backend_view_release(r->view);
     p->responses--;
     if (r->err != 0) {
         peer_request_fail(r->request, r->err);
@@ -322,7 +322,7 @@ void page_repair_respond(struct page_repair *p, struct slice body, struct peer_r
     struct records_job *r = mem_zalloc(sizeof(*r));
     r->owner = p;
     r->request = request;
-    r->view = core_pin_view(core_of(p));
+    r->view = core_acquire_view(core_of(p));
     r->job.run = records_run;
     r->job.done = records_done;
     buf_append_slice(&r->request_body, body);

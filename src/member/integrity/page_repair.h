@@ -50,7 +50,7 @@ struct page_repair {
     uint64_t last_found; /* bolt_corruption.detected at the last on_repaired */
     struct env_timer timer;
     struct env_job job;
-    struct backend_view *view; /* pinned for the job; NULL: it is not running */
+    struct backend_view *view; /* acquired for the job; NULL: it is not running */
     uintptr_t db_identity;     /* the database that `leaves` belong to */
     struct bolt_missing_page leaves[PAGE_REPAIR_LEAVES_MAX];
     size_t count;

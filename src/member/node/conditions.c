@@ -99,8 +99,8 @@ static void collect_peers(const struct node *n, struct condition_set *set)
     }
 }
 
-/* The backup has its own table of causes (backup/uploader/problems.def). The detail is the most severe
- * one. */
+/* The backup has its own table of causes (backup/uploader/problems.def). The detail is the most
+ * severe one. */
 static void collect_backup(const struct node *n, struct condition_set *set)
 {
     struct backup_agent_status *s = mem_alloc(sizeof(*s));

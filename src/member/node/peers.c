@@ -127,7 +127,7 @@ static void view_release(void *arg)
 {
     struct snapshot_source *source = arg;
     bolt_scrub_deinit(&source->verified);
-    backend_view_unpin(source->view);
+    backend_view_release(source->view);
     mem_free(source);
 }
 

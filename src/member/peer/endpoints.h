@@ -49,8 +49,8 @@ struct peer_endpoints {
     void (*lease_ttl)(void *arg, int64_t lease_id, bool wants_keys, struct peer_request *r);
     /* Responds after a linearizable read. */
     void (*downgrade_enabled)(void *arg, struct peer_request *r);
-    /* Appends this member's backup status (backup/uploader/status.h). Returning false yields 404 with `out`
-     * as its text. */
+    /* Appends this member's backup status (backup/uploader/status.h). Returning false yields 404
+     * with `out` as its text. */
     bool (*backup)(void *arg, struct slice body, struct buf *out);
     /* Requests the hash of a chunk of records (membership/record_body.h). */
     void (*digest)(void *arg, struct slice body, struct peer_request *r);

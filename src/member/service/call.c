@@ -48,7 +48,7 @@ static void on_core_reply(struct core_request *r)
     if (r->err == 0 && r->kind == CORE_RANGE) {
         mvcc_plan_end(&sc->plan);
     } else if (r->err == 0 && r->kind == CORE_VIEW) {
-        backend_view_unpin(sc->view.view);
+        backend_view_release(sc->view.view);
     }
     service_call_end(sc);
 }
@@ -271,9 +271,9 @@ static bool is_unavailable_in_3_5(int err)
            err == ERR_RPC_DOWNGRADE_NO_CLUSTER_VERSION;
 }
 
-void service_reject_at_version(enum compat_version level, struct grpc_call *call, int err)
+void service_reject_at_version(enum compat_version compat_version, struct grpc_call *call, int err)
 {
-    if (is_unavailable_in_3_5(err) && level == COMPAT_3_5) {
+    if (is_unavailable_in_3_5(err) && compat_version == COMPAT_3_5) {
         grpc_call_fail_code(call, GRPC_UNAVAILABLE, err_text(err));
     } else {
         grpc_call_fail(call, err, NULL);

@@ -174,7 +174,7 @@ void service_report_range(struct grpc_call *call, struct slice key, struct slice
  * end a service_call. */
 COLD void service_reject(struct grpc_call *call, int err);
 /* Like service_reject, for a call that may belong to another service object. */
-void service_reject_at_version(enum compat_version level, struct grpc_call *call, int err);
+void service_reject_at_version(enum compat_version compat_version, struct grpc_call *call, int err);
 /* Fails the call with etcd's error for a message that cannot be decoded. */
 COLD void service_reject_malformed(struct grpc_call *call, int err);
 

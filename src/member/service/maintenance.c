@@ -68,7 +68,7 @@ static void status_errors(struct service *s, const struct core_status *st, struc
     for (size_t i = 0; i < apply_alarm_count(a); i++) {
         struct buf text = BUF_INIT;
         alarm_text(apply_alarm_at(a, i), &text);
-        if (st->level >= COMPAT_3_7 && text.len > 0) {
+        if (st->compat_version >= COMPAT_3_7 && text.len > 0) {
             text.len--; /* etcd 3.7 prints no trailing space */
         }
         wire_append_bytes(out, STATUS_ERRORS, buf_slice(&text));

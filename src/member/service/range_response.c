@@ -14,7 +14,7 @@
  *
  * Slices grow up to LIMIT_PLAN_CHUNK_BYTES and count against the client's quota of unsent bytes
  * (http/client_quota.h). The first ones are small, so that many barely read responses cost little.
- * A stream that makes no progress for LIMIT_PLAN_PIN_MS is reset, so that a stalled reader cannot
+ * A stream that makes no progress for LIMIT_PLAN_HOLD_MS is reset, so that a stalled reader cannot
  * block compaction.
  */
 #include "base/bytes.h"
@@ -41,7 +41,7 @@ struct range_source {
     size_t charged;   /* bytes charged to the client's quota */
     struct backend_view *view;
     struct env_job job;
-    struct env_timer pin_timer;
+    struct env_timer hold_timer;
     struct env_timer retry_timer;
     unsigned attempts; /* to read this slice */
     int job_err;       /* ERR_AGAIN while a retry is pending */
@@ -89,7 +89,7 @@ static void slice_run(struct env_job *job)
 static void range_source_free(struct range_source *rs)
 {
     struct env_exec *exec = driver_env(rs->sc->service->driver)->exec;
-    exec->ops->timer_stop(exec, &rs->pin_timer);
+    exec->ops->timer_stop(exec, &rs->hold_timer);
     exec->ops->timer_stop(exec, &rs->retry_timer);
     if (rs->slice != NULL) {
         mvcc_fragment_destroy(rs->slice);
@@ -107,7 +107,7 @@ static void slice_done(struct env_job *job)
     struct range_source *rs = container_of(job, struct range_source, job);
     struct service *s = rs->sc->service;
     rs->is_reading = false;
-    backend_view_unpin(rs->view);
+    backend_view_release(rs->view);
     rs->view = NULL;
     if (rs->call == NULL) {
         ensure(!rs->has_source); /* it was closed with the call */
@@ -124,7 +124,7 @@ static void slice_done(struct env_job *job)
 
 static void slice_submit(struct range_source *rs)
 {
-    rs->view = backend_view_pin(mvcc_plan_backend(&rs->sc->plan));
+    rs->view = backend_view_acquire(mvcc_plan_backend(&rs->sc->plan));
     rs->is_reading = true;
     rs->job.run = slice_run;
     rs->job.done = slice_done;
@@ -195,16 +195,16 @@ static int pull_plan(struct range_source *rs, struct mvcc_sink *out)
     return 0;
 }
 
-static void pin_timer_restart(struct range_source *rs)
+static void hold_timer_restart(struct range_source *rs)
 {
     struct env_exec *exec = driver_env(rs->sc->service->driver)->exec;
-    exec->ops->timer_start(exec, &rs->pin_timer, LIMIT_PLAN_PIN_MS);
+    exec->ops->timer_start(exec, &rs->hold_timer, LIMIT_PLAN_HOLD_MS);
 }
 
-/* The reader is too slow. Releases the pinned revision and ends the stream. */
-static void on_pin_timer(struct env_timer *t)
+/* The reader is too slow. Releases the held revision and ends the stream. */
+static void on_hold_timer(struct env_timer *t)
 {
-    struct range_source *rs = container_of(t, struct range_source, pin_timer);
+    struct range_source *rs = container_of(t, struct range_source, hold_timer);
     if (!rs->is_plan_ended) {
         rs->is_plan_ended = true;
         mvcc_plan_end(&rs->sc->plan);
@@ -220,10 +220,10 @@ static int source_pull(struct grpc_source *src, uint8_t *dst, size_t max, size_t
     struct range_source *rs = container_of(src, struct range_source, source);
     struct mvcc_sink out = {.data = dst, .cap = max};
     int err = rs->is_reading      ? ERR_AGAIN
-              : rs->is_plan_ended ? ERR_RPC_READ_PIN_EXPIRED
+              : rs->is_plan_ended ? ERR_RPC_READ_HOLD_EXPIRED
                                   : rs->job_err;
     if (err == 0) {
-        pin_timer_restart(rs);
+        hold_timer_restart(rs);
         rs->head_offset +=
             copy_some(&out, rs->head.data + rs->head_offset, rs->head.len - rs->head_offset);
         err = pull_plan(rs, &out);
@@ -243,7 +243,7 @@ static struct range_source *source_new(struct service_call *sc, const struct grp
     rs->sc = sc;
     rs->call = sc->call;
     rs->slice_max = SLICE_FIRST_BYTES;
-    rs->pin_timer.fire = on_pin_timer;
+    rs->hold_timer.fire = on_hold_timer;
     rs->retry_timer.fire = on_retry_timer;
     return rs;
 }
@@ -381,8 +381,8 @@ void range_stream_on_writable(struct grpc_call *call)
     if (rs == NULL || rs->is_reading) {
         return;
     }
-    if (rs->is_plan_ended && !rs->is_last) { /* the pin expired between two chunks */
-        service_reject(call, ERR_RPC_READ_PIN_EXPIRED);
+    if (rs->is_plan_ended && !rs->is_last) { /* the hold expired between two chunks */
+        service_reject(call, ERR_RPC_READ_HOLD_EXPIRED);
         stream_free(rs);
         return;
     }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A member's gRPC services (KV, Watch, Lease, Maintenance, Cluster, Auth, Lock, Election, Health
- * and Cairn's extensions), its corruption checks, and the logic of its peer HTTP endpoints.
+ * and Cairn's extensions) and the logic of its peer HTTP endpoints.
  *
  * A message is validated in place and becomes a core_request, and the core's reply becomes the
  * response. Requests come from a pool, so a Put allocates nothing in steady state. Small range
@@ -11,7 +11,7 @@
  * Call order: service_create, service_register, service_start, service_stop, service_drain,
  * service_destroy. The service must outlive the last call of the grpc_server.
  *
- * Limits: LIMIT_PENDING_REQUESTS, LIMIT_PLAN_CHUNK_BYTES, LIMIT_PLAN_PIN_MS.
+ * Limits: LIMIT_PENDING_REQUESTS, LIMIT_PLAN_CHUNK_BYTES, LIMIT_PLAN_HOLD_MS.
  *
  * Thread: main. Source: client-api 2, 3. Tests: test/e2e.
  */
@@ -88,7 +88,8 @@ struct service_options {
      * 0 means that its last proposal was canceled before it reached Raft and will never be applied.
      * May be NULL. */
     void (*on_proposal)(void *arg, struct grpc_call *call, uint64_t id);
-    /* Returns the digests of the CAs in use (certificates/renewal.h), or an empty slice. May be NULL. */
+    /* Returns the digests of the CAs in use (certificates/renewal.h), or an empty slice. May be
+     * NULL. */
     struct slice (*ca_digests)(void *arg);
     void *observer_arg; /* for on_range, on_proposal and ca_digests */
     /* Adds the member's active conditions to an empty set. May be NULL. */

@@ -2,7 +2,7 @@
  *
  * Maintenance.Snapshot: streams the database file (storage-formats 5.1).
  *
- * The call pins a view of all applied entries. The worker pool reads the file in chunks
+ * The call acquires a view of all applied entries. The worker pool reads the file in chunks
  * (bolt_copy_read) and updates the SHA-256 digest. The main thread sends each chunk by reference,
  * in messages of 32 KiB. At most two chunks are in memory: the stream drains one while the next is
  * read.
@@ -17,7 +17,7 @@
  * not be restored.
  *
  * Each stream charges SNAPSHOT_HELD_BYTES to the client's quota of unsent bytes
- * (http/client_quota.h). A chunk that the client does not read within LIMIT_PLAN_PIN_MS ends the
+ * (http/client_quota.h). A chunk that the client does not read within LIMIT_PLAN_HOLD_MS ends the
  * stream, because the view blocks the reuse of free pages and makes the file grow.
  */
 #include <assert.h>
@@ -73,7 +73,7 @@ static void snapshot_free(struct snapshot *sn)
         sha256_finish(sn->sha, digest);
     }
     bolt_scrub_deinit(&sn->scrub);
-    backend_view_unpin(sn->view);
+    backend_view_release(sn->view);
     rcbuf_unref(sn->chunk);
     mem_free(sn);
 }
@@ -119,7 +119,7 @@ static void on_stall(struct env_timer *t)
              LOG_STR("remote-address", grpc_call_peer(call)), LOG_U64("sent-bytes", sn->sent),
              LOG_U64("total-bytes", sn->total));
     snapshot_end(sn);
-    grpc_call_fail(call, ERR_RPC_READ_PIN_EXPIRED, NULL);
+    grpc_call_fail(call, ERR_RPC_READ_HOLD_EXPIRED, NULL);
 }
 
 static void chunk_run(struct env_job *job)
@@ -171,7 +171,7 @@ static void chunk_done(struct env_job *job)
             grpc_call_fail(call, ERR_RPC_INTERNAL, NULL);
         }
     } else {
-        exec_of(sn)->ops->timer_start(exec_of(sn), &sn->stall_timer, LIMIT_PLAN_PIN_MS);
+        exec_of(sn)->ops->timer_start(exec_of(sn), &sn->stall_timer, LIMIT_PLAN_HOLD_MS);
         schedule_next_read(sn);
         send_some(sn);
     }
@@ -304,7 +304,7 @@ static void on_view(struct service_call *sc)
     if (sc->req.err == 0) {
         sc->req.err = admit(sc);
         if (sc->req.err != 0) {
-            backend_view_unpin(sc->view.view);
+            backend_view_release(sc->view.view);
         }
     }
     if (sc->req.err != 0) {

@@ -64,16 +64,16 @@ static void raise_reply(struct service_call *sc)
 static int raise_check(const struct service *s, struct slice target)
 {
     struct semver v, cluster = core_cluster_version(s->core);
-    enum compat_version level;
-    if (version_target_parse(target, &v) != 0 || compat_from_semver(v, &level) != 0 ||
-        level > highest_rules(s)->compat_version) {
+    enum compat_version compat_version;
+    if (version_target_parse(target, &v) != 0 || compat_from_semver(v, &compat_version) != 0 ||
+        compat_version > highest_rules(s)->compat_version) {
         return ERR_RPC_UPGRADE_VERSION;
     }
-    if (semver_is_undecided(cluster) || level > compat_highest(cluster)) {
+    if (semver_is_undecided(cluster) || compat_version > compat_highest(cluster)) {
         return ERR_RPC_UPGRADE_STEP;
     }
     bool is_at_3_4 = semver_compare(cluster, compat_rules(COMPAT_3_5)->version) < 0;
-    if (level <= core_compat_version(s->core) && !is_at_3_4) {
+    if (compat_version <= core_compat_version(s->core) && !is_at_3_4) {
         return 1;
     }
     return core_downgrade(s->core).enabled ? ERR_RPC_DOWNGRADE_IN_PROGRESS : 0;

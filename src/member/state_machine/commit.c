@@ -19,7 +19,7 @@
 struct backend_view *state_machine_view(struct state_machine *m)
 {
     assert_thread(THREAD_MAIN);
-    return backend_view_pin(m->generation->backend);
+    return backend_view_acquire(m->generation->backend);
 }
 
 uint64_t state_machine_position(const struct state_machine *m)

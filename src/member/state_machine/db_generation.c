@@ -109,10 +109,10 @@ static int report_corrupt_bucket(const struct db_generation *e, struct buf *erro
 static int load_schema(struct db_generation *e, struct buf *error)
 {
     ensure(!e->has_schema);
-    struct backend_view *v = backend_view_pin(e->backend);
+    struct backend_view *v = backend_view_acquire(e->backend);
     int err = schema_boot_load(backend_view_tx(v), &e->schema);
     e->has_schema = true;
-    backend_view_unpin(v);
+    backend_view_release(v);
     if (err != 0) {
         return report_corrupt_bucket(e, error, err, e->schema.failed_bucket);
     }
@@ -150,10 +150,10 @@ static int load_auth(struct db_generation *e, struct buf *error)
 {
     ensure(e->auth == NULL);
     const char *bucket = "";
-    struct backend_view *v = backend_view_pin(e->backend);
+    struct backend_view *v = backend_view_acquire(e->backend);
     e->auth = auth_store_create(e->backend, e->options->tokens);
     int err = auth_store_load(e->auth, backend_view_tx(v), &bucket);
-    backend_view_unpin(v);
+    backend_view_release(v);
     return err == 0 ? 0 : report_corrupt_bucket(e, error, err, bucket);
 }
 
@@ -205,9 +205,9 @@ int db_generation_load(struct db_generation *e, uint64_t seed, struct buf *error
     };
     e->store = mvcc_create(&mo);
     if (err == 0) {
-        struct backend_view *v = backend_view_pin(e->backend);
+        struct backend_view *v = backend_view_acquire(e->backend);
         err = mvcc_restore_tx(e->store, backend_view_tx(v), e->records);
-        backend_view_unpin(v);
+        backend_view_release(v);
     }
     if (err == 0) {
         adopt_index_file(e);
@@ -231,7 +231,7 @@ bool db_generation_has_readers(const struct db_generation *e)
 {
     ensure(e->store != NULL);
     ensure(e->backend != NULL);
-    return mvcc_is_pinned(e->store) || backend_has_readers(e->backend);
+    return mvcc_has_holds(e->store) || backend_has_readers(e->backend);
 }
 
 void db_generation_close(struct db_generation *e)

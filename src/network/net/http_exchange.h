@@ -3,7 +3,8 @@
  * One HTTP request to one server, with a buffered response. The caller enforces timeouts.
  *
  * If a pooled connection turns out to be closed before the response begins, the request is repeated
- * once on a new one. The server may then receive it twice, so only idempotent requests use the pool.
+ * once on a new one. The server may then receive it twice, so only idempotent requests use the
+ * pool.
  *
  * Ownership: the caller owns the exchange. It and everything it points to must stay valid until
  * on_end or net_exchange_cancel.

@@ -288,13 +288,13 @@ void net_transport_start_tls(struct net_transport *t, struct net_tls *tls)
 
 /* Output owned by the socket during a zero-copy write. Either `out` or `cipher` is used. */
 struct write_buffer {
-    struct env_pinned_buf base;
+    struct env_lent_buf base;
     struct http_out out;
     struct buf cipher;
     struct slice cipher_slice; /* all of `cipher` */
 };
 
-static void write_buffer_drop(struct env_pinned_buf *base)
+static void write_buffer_drop(struct env_lent_buf *base)
 {
     struct write_buffer *k = container_of(base, struct write_buffer, base);
     http_out_deinit(&k->out);

@@ -59,8 +59,8 @@ struct audit {
     uint64_t next_warning_ms;
 };
 
-/* Opens the file.  Returns ERR_INVALID, with the reason appended to `error`, if the path can never be
- * written (a link, a directory, another user's file).  A full or slow disk is only logged. */
+/* Opens the file.  Returns ERR_INVALID, with the reason appended to `error`, if the path can never
+ * be written (a link, a directory, another user's file).  A full or slow disk is only logged. */
 MUST_USE int audit_open(struct audit *a, const struct audit_options *options, struct buf *error);
 /* Starts to observe applied entries.  Call it once the member is open, before it serves. */
 void audit_start(struct audit *a, struct driver *driver, struct service *service);

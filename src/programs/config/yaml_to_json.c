@@ -22,8 +22,8 @@ struct reader {
     bool may_hold_secret;
     struct arena *arena;
     struct buf *error;
-    /* The first value that cannot be converted. Reading continues, because the Go library parses the
-     * whole document first and so reports a later syntax error instead. */
+    /* The first value that cannot be converted. Reading continues, because the Go library parses
+     * the whole document first and so reports a later syntax error instead. */
     struct buf rejection;
     yaml_parser_t parser;
     struct anchor anchors[YAML_VALUE_ANCHORS_MAX];

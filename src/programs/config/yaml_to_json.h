@@ -7,11 +7,12 @@
  * go.yaml.in/yaml/v2: a merge overrides the keys before it, and later keys override the merge. Only
  * the first document is read.
  *
- * The values are built from libyaml's events. Its document loader would give other results than etcd:
- * it cannot tell `!!str 010` from `010`, rejects a reused anchor name, and does not name an unknown one.
+ * The values are built from libyaml's events. Its document loader would give other results than
+ * etcd: it cannot tell `!!str 010` from `010`, rejects a reused anchor name, and does not name an
+ * unknown one.
  *
- * etcd's messages quote the offending text, which may be an unquoted password. If the file may hold a
- * secret, "[redacted, line N]" replaces that text.
+ * etcd's messages quote the offending text, which may be an unquoted password. If the file may hold
+ * a secret, "[redacted, line N]" replaces that text.
  *
  * Thread: any.
  * See test/unit/config/flags_test.c; test/fuzz/yaml_config_fuzz.c.

@@ -121,7 +121,8 @@ enum ctl_rpc_flag { CTL_RETRYABLE = 1, CTL_NO_TIMEOUT = 2 };
  * in c->error. As cairnctl, it retries "unhealthy cluster" for up to 15 s. */
 MUST_USE int ctl_rpc(struct ctl *c, struct client *client, const char *method, unsigned flags,
                      struct slice body, struct buf *reply);
-/* Decodes a response of type `desc` into the CLI's arena. Returns 0 or the result of ctl_bad_reply. */
+/* Decodes a response of type `desc` into the CLI's arena. Returns 0 or the result of
+ * ctl_bad_reply. */
 MUST_USE int ctl_unpack(struct ctl *c, const ProtobufCMessageDescriptor *desc, struct slice msg,
                         ProtobufCMessage *out);
 /* Like ctl_rpc, with protobuf-c messages. `resp`, of type `desc`, points into the CLI's arena.

@@ -112,7 +112,8 @@ struct doctor_state {
     bool is_member_list_missing;        /* `members` has only the given endpoints */
     bool is_auth_on;                    /* only determined if is_plain_text */
     bool is_plain_text;                 /* a non-local endpoint has no TLS */
-    /* Findings that were evaluated elsewhere (backup/uploader/status.h), as rows with is_verbatim. */
+    /* Findings that were evaluated elsewhere (backup/uploader/status.h), as rows with
+     * is_verbatim. */
     const struct doctor_check *reported;
     size_t reported_count;
 };

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The `pki` commands, and the helpers that pki_cmd.c and pki_rotate.c share. Not available as etcdctl.
+ * The `pki` commands, and the helpers that pki_cmd.c and pki_rotate.c share. Not available as
+ * etcdctl.
  *
  * Functions that can fail return 0, or an exit status with ctl.fail set. Paths live in the CLI's
  * arena.

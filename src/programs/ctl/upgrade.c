@@ -251,9 +251,9 @@ int ctl_run_upgrade_finish(struct cli_ctx *ctx)
     struct upgrade u = {.c = c};
     struct slice to = cli_text(ctx, "to");
     struct semver target = minor_of(to);
-    enum compat_version level;
+    enum compat_version compat_version;
     int rc = ctl_require_args(c, 0, "upgrade finish command accepts no arguments");
-    if (rc == 0 && compat_from_semver(target, &level) != 0) {
+    if (rc == 0 && compat_from_semver(target, &compat_version) != 0) {
         rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--to must be 3.6 or 3.7, not \"%s\"",
                       ctl_cstr(c, to));
     }

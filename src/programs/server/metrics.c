@@ -331,11 +331,12 @@ static void hide_by_version(struct server *s, struct metrics *m)
          COMPAT_3_7},
         {METRIC_DEBUGGING_SERVER_WATCH_SEND_LOOP_WATCH_STREAM_DURATION_SECONDS, COMPAT_3_7},
     };
-    enum compat_version level = driver_compat_version(s->parts->driver)->rules->compat_version;
+    enum compat_version compat_version =
+        driver_compat_version(s->parts->driver)->rules->compat_version;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        metrics_hide(m, rows[i].id, level < rows[i].since);
+        metrics_hide(m, rows[i].id, compat_version < rows[i].since);
     }
-    metrics_hide(m, METRIC_DEBUGGING_MVCC_RANGE_TOTAL, level >= COMPAT_3_6);
+    metrics_hide(m, METRIC_DEBUGGING_MVCC_RANGE_TOTAL, compat_version >= COMPAT_3_6);
 }
 
 /* Returns true for the gates that etcd 3.7 added. */

@@ -133,7 +133,7 @@ void backend_close(struct backend *b)
 {
     ensure(b->in_flight == NULL);
     assert_thread(THREAD_MAIN);
-    backend_view_unpin(b->view);
+    backend_view_release(b->view);
     ensure(atomic_load(&b->open_views) == 0);
     online_defrag_deinit(b);
     deferred_deinit(&b->deferred);

@@ -16,7 +16,7 @@
  *
  * A view is a reference-counted bolt read transaction. Views may be passed to other threads; the
  * write buffer may not. A worker that needs the complete state (hash, snapshot) therefore needs a
- * seal and a commit before its view is pinned.
+ * seal and a commit before its view is acquired.
  *
  * Invariants:
  * - I1: A batch has no segment above the durable WAL index (asserted), so the file never holds the
@@ -100,7 +100,7 @@ struct backend_options {
 /* Opens or creates the file and creates missing buckets. Returns 0 or an error of bolt_db_open or
  * bolt_tx_commit. Blocks, so it must not run on the main thread while the event loop is running. */
 MUST_USE int backend_open(const struct backend_options *opts, struct backend **out);
-/* Closes the backend. No batch may be in flight and no view pinned. Uncommitted changes are
+/* Closes the backend. No batch may be in flight and no view in use. Uncommitted changes are
  * dropped, because they are in the WAL; commit a last batch first to avoid replaying them. */
 void backend_close(struct backend *b);
 
@@ -174,8 +174,8 @@ void backend_committed_index_init(struct backend *b, uint64_t index, uint64_t te
 /* ---- reads ---- */
 
 struct backend_record {
-    struct slice value;    /* the stored bytes: an encoded KeyValue */
-    struct bolt_value pin; /* the pinned page; empty if the value is in the write buffer */
+    struct slice value;     /* the stored bytes: an encoded KeyValue */
+    struct bolt_value page; /* references the page; empty if the value is in the write buffer */
 };
 
 /* Reads the record at `rev` from the write buffer or cached pages. Never blocks. Returns 0,
@@ -186,14 +186,14 @@ MUST_USE int backend_record_get(struct backend *b, struct backend_rev rev,
  * is unavailable; backend_record_get gives the reason. Release all of `out`, in order. */
 void backend_record_multi_get(struct backend *b, const struct backend_rev *revs, size_t count,
                               struct backend_record *out);
-/* Unpins the record's page and clears `r`. Thread: any. */
+/* Releases the record's page and clears `r`. Thread: any. */
 void backend_record_release(struct backend_record *r);
 
 /* Returns a new reference to the newest view, which shows the state at
  * backend_committed_index(). */
-struct backend_view *backend_view_pin(struct backend *b);
+struct backend_view *backend_view_acquire(struct backend *b);
 /* Drops a reference. The last one ends the read transaction. Thread: any. */
-void backend_view_unpin(struct backend_view *v);
+void backend_view_release(struct backend_view *v);
 /* Returns the view's read transaction, which the view owns. Thread: any. */
 struct bolt_tx *backend_view_tx(struct backend_view *v);
 /* Returns the Raft index of the view's state. Thread: any. */
@@ -314,7 +314,7 @@ uint64_t backend_size_in_use_bytes(const struct backend *b);
 uint64_t backend_used_bytes(const struct backend *b);
 /* Returns the number of open views, including the backend's own. */
 uint32_t backend_open_views(const struct backend *b);
-/* Returns true if a caller has pinned any view, in which case the backend cannot be closed yet. */
+/* Returns true if a caller still uses a view, in which case the backend cannot be closed yet. */
 bool backend_has_readers(const struct backend *b);
 /* Appends the description of the last commit or read failure, if there was one. */
 void backend_error(struct backend *b, struct buf *error);

@@ -303,7 +303,7 @@ int backend_batch_finish(struct backend *b, struct backend_batch *batch, int err
         err = ERR_NO_SPACE;
     }
     if (err == 0) {
-        backend_view_unpin(b->view);
+        backend_view_release(b->view);
         b->view = batch->view;
         batch->view = NULL;
         b->committed_index = batch->mark.index;
@@ -313,7 +313,7 @@ int backend_batch_finish(struct backend *b, struct backend_batch *batch, int err
         online_defrag_on_commit(b, &batch->defrag);
     }
     if (batch->view != NULL) {
-        backend_view_unpin(batch->view);
+        backend_view_release(batch->view);
         batch->view = NULL;
     }
     batch_destroy(batch);

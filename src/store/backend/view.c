@@ -40,14 +40,14 @@ int backend_view_open(struct backend *b, struct backend_file *file, uint64_t ind
     return 0;
 }
 
-struct backend_view *backend_view_pin(struct backend *b)
+struct backend_view *backend_view_acquire(struct backend *b)
 {
     assert_thread(THREAD_MAIN);
     atomic_fetch_add(&b->view->refs, 1);
     return b->view;
 }
 
-void backend_view_unpin(struct backend_view *v)
+void backend_view_release(struct backend_view *v)
 {
     ensure(atomic_load(&v->refs) > 0);
     if (atomic_fetch_sub(&v->refs, 1) == 1) {
@@ -91,7 +91,7 @@ void backend_record_multi_get(struct backend *b, const struct backend_rev *revs,
     }
     bolt_bucket_multi_get(b->view->buckets[BACKEND_BUCKET_KEY], keys, file_count, values);
     for (size_t i = 0; i < file_count; i++) {
-        out[file_slots[i]] = (struct backend_record){.value = values[i].value, .pin = values[i]};
+        out[file_slots[i]] = (struct backend_record){.value = values[i].value, .page = values[i]};
     }
 }
 
@@ -114,7 +114,7 @@ int backend_record_get(struct backend *b, struct backend_rev rev, struct backend
         err = bolt_bucket_get(bucket, BOLT_READ_CACHED, key, &value);
     }
     if (err == 0) {
-        *out = (struct backend_record){.value = value.value, .pin = value};
+        *out = (struct backend_record){.value = value.value, .page = value};
     }
     return err;
 }
@@ -135,14 +135,14 @@ int backend_view_get(struct backend_view *v, unsigned bucket, struct slice key,
     struct bolt_value value;
     int err = bolt_bucket_get(v->buckets[bucket], 0, key, &value);
     if (err == 0) {
-        *out = (struct backend_record){.value = value.value, .pin = value};
+        *out = (struct backend_record){.value = value.value, .page = value};
     }
     return err;
 }
 
 void backend_record_release(struct backend_record *r)
 {
-    bolt_value_release(&r->pin);
+    bolt_value_release(&r->page);
     *r = (struct backend_record){0};
 }
 

@@ -42,8 +42,8 @@
  * BOLT_READ_CACHED and hands reads that return ERR_COLD to a worker, on the same tx. Open and close
  * must not overlap with other calls.
  *
- * Limits: the BOLT_* constants. The cache exceeds page_cache_bytes only while pinned frames force
- * it to.
+ * Limits: the BOLT_* constants. The cache exceeds page_cache_bytes only while referenced frames
+ * force it to.
  *
  * Errors: any function that reads pages may return ERR_CORRUPT, ERR_IO or ERR_NOMEM. bolt_tx_error
  * and bolt_db_error then name the page and the cause, and the db stays usable. A failed write or
@@ -167,7 +167,7 @@ struct bolt_stats {
 
 /* Fills `out` with the current statistics. */
 void bolt_db_stats(struct bolt_db *db, struct bolt_stats *out);
-/* Evicts unpinned pages under memory pressure, at most a few thousand per call. Thread: any. */
+/* Evicts unreferenced pages under memory pressure, at most a few thousand per call. Thread: any. */
 void bolt_db_shrink_cache(struct bolt_db *db);
 /* Returns bolt_stats.size_bytes. */
 uint64_t bolt_db_size_bytes(struct bolt_db *db);
@@ -256,13 +256,13 @@ enum bolt_read_flag {
     BOLT_READ_SCAN = 2,   /* long scan: pages fill free cache space but evict nothing */
 };
 
-/* A value borrowed from a pinned frame. {0} is empty. */
+/* A value borrowed from a referenced frame. {0} is empty. */
 struct bolt_value {
     struct slice value;
     struct bolt_frame *frame;
 };
 
-/* Unpins the frame and clears `v`. */
+/* Releases the frame and clears `v`. */
 void bolt_value_release(struct bolt_value *v);
 
 /* Opens bucket `name` in `parent` (NULL: top level). Returns 0, ERR_NOT_FOUND, ERR_INVALID if the
@@ -288,7 +288,8 @@ enum { BOLT_MULTI_GET_MAX = 16 };
 /* Looks up `count` <= BOLT_MULTI_GET_MAX keys of a read tx in the page cache, much faster than one
  * by one. Never blocks. out[i].value.data is NULL if a key is absent or not cached, the bucket is
  * inline, or another thread holds the cache mutex; repeat that lookup with bolt_bucket_get. Release
- * all of `out`, in order: among consecutive results on one page, only the last holds the pin. */
+ * all of `out`, in order: among consecutive results on one page, only the last holds the
+ * reference. */
 void bolt_bucket_multi_get(const struct bolt_bucket *b, const struct slice *keys, size_t count,
                            struct bolt_value *out);
 /* Sets `key` to `value`. Returns 0, ERR_INVALID if the key is empty or is a bucket, or
@@ -308,7 +309,7 @@ void bolt_bucket_pack(struct bolt_bucket *b);
 /* One level of a cursor's path from the root. `index` is the selected element. */
 struct bolt_cursor_level {
     const uint8_t *page;
-    struct bolt_frame *frame; /* pinned; NULL for a node or an inline page without a frame */
+    struct bolt_frame *frame; /* referenced; NULL for a node or an inline page without a frame */
     struct bolt_node *node;   /* write tx only; replaces `page` */
     uint32_t index;
     struct slice limit; /* exclusive upper bound of the keys on this level; empty: none */
@@ -334,7 +335,7 @@ struct bolt_cursor {
  * buckets. */
 void bolt_cursor_init(struct bolt_cursor *c, struct bolt_tx *tx, struct bolt_bucket *bucket,
                       unsigned read_flags);
-/* Unpins the cursor's pages and leaves it unpositioned. */
+/* Releases the cursor's pages and leaves it unpositioned. */
 void bolt_cursor_release(struct bolt_cursor *c);
 /* Moves to the first item. */
 MUST_USE int bolt_cursor_first(struct bolt_cursor *c, struct bolt_item *out);
@@ -357,8 +358,8 @@ struct bolt_leaf {
 size_t bolt_cursor_leaves(struct bolt_cursor *c, struct slice key, struct bolt_leaf *out,
                           size_t max);
 
-/* The position of a resumable pass over all top-level buckets (shrink.h, whole_file.h). The fields are
- * private. */
+/* The position of a resumable pass over all top-level buckets (shrink.h, whole_file.h). The fields
+ * are private. */
 struct bolt_bucket_iter {
     struct buf bucket;
     struct buf key;

@@ -18,7 +18,7 @@
 
 void bolt_value_release(struct bolt_value *v)
 {
-    frame_unpin(v->frame);
+    frame_unref(v->frame);
     *v = (struct bolt_value){0};
 }
 
@@ -75,7 +75,7 @@ static struct bolt_bucket *handle_create(struct bolt_bucket *parent, struct slic
 static void handle_destroy(struct bolt_bucket *b)
 {
     ensure(b->root_node == NULL);
-    frame_unpin(b->inline_frame);
+    frame_unref(b->inline_frame);
     mem_free(b);
 }
 
@@ -118,7 +118,7 @@ int bolt_bucket_open(struct bolt_tx *tx, struct bolt_bucket *parent, unsigned re
         return err;
     }
     if (found.flags != PAGE_ELEMENT_BUCKET) {
-        frame_unpin(found.frame);
+        frame_unref(found.frame);
         return ERR_INVALID;
     }
     *out = handle_publish(tx, handle_create(parent, name, found.value, found.frame));
@@ -267,7 +267,7 @@ int bolt_bucket_get(struct bolt_bucket *b, unsigned read_flags, struct slice key
         return err;
     }
     if (found.flags != 0) {
-        frame_unpin(found.frame);
+        frame_unref(found.frame);
         return ERR_NOT_FOUND;
     }
     *out = (struct bolt_value){found.value, found.frame};
@@ -354,7 +354,7 @@ int bolt_bucket_delete_key(struct bolt_bucket *b, struct slice key)
     if (err != 0) {
         return err == ERR_NOT_FOUND ? 0 : err;
     }
-    frame_unpin(found.frame);
+    frame_unref(found.frame);
     if (found.flags != 0) {
         return ERR_INVALID;
     }

@@ -9,7 +9,7 @@
 
 enum { USAGE_MAX = 2, CLOCK_STEPS_MAX = 128, SHRINK_STEPS = 4096, RELEASE_STEPS = 64 };
 /* The number of steps per eviction that still counts as efficient, and the minimum number of steps
- * per call. The minimum outpaces insertion, because an unpinned frame is evicted on the hand's
+ * per call. The minimum outpaces insertion, because an unreferenced frame is evicted on the hand's
  * third visit. */
 enum { CLOCK_STEPS_PER_VICTIM = 8, CLOCK_STEPS_MIN = USAGE_MAX + 2 };
 
@@ -40,7 +40,7 @@ struct bolt_frame *frame_create(uint64_t id, uint64_t page_count, size_t len)
     return f;
 }
 
-void frame_unpin(struct bolt_frame *f)
+void frame_unref(struct bolt_frame *f)
 {
     if (f == NULL) {
         return;
@@ -104,7 +104,7 @@ void cache_deinit(struct cache *c)
     while (!list_is_empty(&c->clock)) {
         struct bolt_frame *f = LIST_ENTRY(list_first(&c->clock), struct bolt_frame, node);
         detach(c, f);
-        frame_unpin(f);
+        frame_unref(f);
     }
     ensure(c->bytes == 0 && c->resident_bytes == 0);
     map_deinit(&c->frames);
@@ -117,7 +117,7 @@ static struct bolt_frame *clock_step(struct cache *c)
     struct bolt_frame *f = LIST_ENTRY(list_first(&c->clock), struct bolt_frame, node);
     unsigned usage = atomic_load_explicit(&f->usage, memory_order_relaxed);
     ensure(f->is_cached);
-    /* While the mutex is held, no thread can pin a frame that only the cache references. */
+    /* While the mutex is held, no thread can obtain a frame that only the cache references. */
     if (usage == 0 && atomic_load_explicit(&f->refs, memory_order_acquire) == 1) {
         detach(c, f);
         return f;
@@ -136,10 +136,10 @@ static size_t clock_capacity(const struct cache *c)
     return (size_t)u64_min(c->limit, c->budget - c->resident_bytes);
 }
 
-/* Evicts frames until `need` bytes fit, as far as pins allow. The caller frees the victims after
- * unlocking. A write tx pins every page that it touches, possibly more than the limit, and a full
- * round of the hand per page would then be quadratic. The steps per call are therefore bounded, and
- * reduced while most frames are pinned. */
+/* Evicts frames until `need` bytes fit, as far as references allow. The caller frees the victims
+ * after unlocking. A write tx references every page that it touches, possibly more than the limit,
+ * and a full round of the hand per page would then be quadratic. The steps per call are therefore
+ * bounded, and reduced while most frames are referenced. */
 static void evict(struct cache *c, size_t need, struct list *victims)
 {
     size_t steps_max = c->frames.len * (USAGE_MAX + 1);
@@ -180,7 +180,7 @@ static void victims_free(struct list *victims)
 {
     LIST_FOREACH (victims, n) {
         list_remove(n);
-        frame_unpin(LIST_ENTRY(n, struct bolt_frame, node));
+        frame_unref(LIST_ENTRY(n, struct bolt_frame, node));
     }
 }
 
@@ -199,21 +199,21 @@ struct bolt_frame *cache_lookup_locked(const struct cache *c, uint64_t id)
     return map_get(&c->frames, id);
 }
 
-struct bolt_frame *cache_pin_locked(struct cache *c, struct bolt_frame *f)
+struct bolt_frame *cache_ref_locked(struct cache *c, struct bolt_frame *f)
 {
     ensure(f->is_cached);
     c->hits++;
     atomic_store_explicit(&f->usage, USAGE_MAX, memory_order_relaxed);
-    return frame_pin(f);
+    return frame_ref(f);
 }
 
 /* Called with the mutex held; releases it. */
-static struct bolt_frame *pin_and_unlock(struct cache *c, uint64_t id)
+static struct bolt_frame *ref_and_unlock(struct cache *c, uint64_t id)
 {
     struct bolt_frame *f = cache_lookup_locked(c, id);
     if (f != NULL) {
         ensure(f->id == id);
-        (void)cache_pin_locked(c, f);
+        (void)cache_ref_locked(c, f);
     } else {
         c->misses++;
     }
@@ -221,18 +221,18 @@ static struct bolt_frame *pin_and_unlock(struct cache *c, uint64_t id)
     return f;
 }
 
-struct bolt_frame *cache_pin(struct cache *c, uint64_t id)
+struct bolt_frame *cache_get(struct cache *c, uint64_t id)
 {
     (void)pthread_mutex_lock(&c->mutex);
-    return pin_and_unlock(c, id);
+    return ref_and_unlock(c, id);
 }
 
-bool cache_try_pin(struct cache *c, uint64_t id, struct bolt_frame **out)
+bool cache_try_get(struct cache *c, uint64_t id, struct bolt_frame **out)
 {
     if (!cache_try_lock(c)) {
         return false;
     }
-    *out = pin_and_unlock(c, id);
+    *out = ref_and_unlock(c, id);
     return true;
 }
 
@@ -248,14 +248,14 @@ struct bolt_frame *cache_insert(struct cache *c, struct bolt_frame *f, enum cach
     }
     struct bolt_frame *existing = map_get(&c->frames, f->id);
     if (existing != NULL) {
-        frame_pin(existing);
+        frame_ref(existing);
     } else if (use != CACHE_SCAN || c->bytes + frame_cost(f) <= clock_capacity(c)) {
         if (use != CACHE_SCAN) {
             limit_raise(c, frame_cost(f), use);
         }
         evict(c, frame_cost(f), &victims);
         attach(c, f);
-        existing = frame_pin(f);
+        existing = frame_ref(f);
     }
     (void)pthread_mutex_unlock(&c->mutex);
     victims_free(&victims);
@@ -263,7 +263,7 @@ struct bolt_frame *cache_insert(struct cache *c, struct bolt_frame *f, enum cach
         return f; /* not cached; the caller has the only reference */
     }
     if (existing != f) {
-        frame_unpin(f);
+        frame_unref(f);
     }
     return existing;
 }
@@ -294,7 +294,7 @@ void cache_set_resident(struct cache *c, struct bolt_frame *f)
         if (existing != NULL) {
             detach(c, existing);
         } else {
-            frame_pin(f);
+            frame_ref(f);
         }
         f->is_resident = true;
         attach(c, f);

@@ -2,15 +2,15 @@
  *
  * Page cache: validated extents in memory, keyed by their first page number.
  *
- * A frame is a reference-counted extent. The cache holds one reference. Pinning takes the cache
- * mutex; unpinning does not. Eviction uses the CLOCK algorithm: a hit sets `usage`, and the hand
- * decrements it and evicts unpinned frames at 0. Frames loaded by a scan are kept only if there is
- * free space.
+ * A frame is a reference-counted extent. The cache holds one reference. Taking a reference needs
+ * the cache mutex; dropping one does not. Eviction uses the CLOCK algorithm: a hit sets `usage`,
+ * and the hand decrements it and evicts unreferenced frames at 0. Frames loaded by a scan are kept
+ * only if there is free space.
  *
  * The size limit starts low and rises towards the budget as pages have to be read again, so a
  * write-only workload does not fill memory. A page number has only one live content at a time
  * (bolt.h I1, I2). A newly written extent therefore just replaces the frame with its number, and
- * existing pins keep the old frame alive.
+ * existing references keep the old frame alive.
  *
  * Resident frames are exempt from eviction while the newest state contains their page. They are the
  * branch pages and everything outside the bucket of key-value records (etcd's `key` bucket). They
@@ -21,10 +21,10 @@
  * - C1: `bytes` is the total of the frames on the clock, `resident_bytes` that of the others.
  * - C2: Every cached frame has refs >= 1.
  *
- * Ownership: frame_create, cache_insert and cache_pin each give the caller one reference.
+ * Ownership: frame_create, cache_insert and cache_get each give the caller one reference.
  * Thread: any.
- * Limits: the limit is exceeded while the hand finds only pinned or recently used frames. At most
- * budget / CACHE_RESIDENT_DIVISOR is resident; further frames go on the clock.
+ * Limits: the limit is exceeded while the hand finds only referenced or recently used frames. At
+ * most budget / CACHE_RESIDENT_DIVISOR is resident; further frames go on the clock.
  */
 #ifndef BOLT_CACHE_H
 #define BOLT_CACHE_H
@@ -79,10 +79,10 @@ struct cache {
 /* Allocates a frame with uninitialized data. Returns NULL if memory is exhausted. */
 MUST_USE struct bolt_frame *frame_create(uint64_t id, uint64_t page_count, size_t len);
 /* Drops a reference. Accepts NULL. */
-void frame_unpin(struct bolt_frame *f);
+void frame_unref(struct bolt_frame *f);
 
 /* Adds a reference and returns `f`. Accepts NULL. */
-static inline struct bolt_frame *frame_pin(struct bolt_frame *f)
+static inline struct bolt_frame *frame_ref(struct bolt_frame *f)
 {
     if (f != NULL) {
         atomic_fetch_add_explicit(&f->refs, 1, memory_order_relaxed);
@@ -92,32 +92,32 @@ static inline struct bolt_frame *frame_pin(struct bolt_frame *f)
 
 /* Initializes an empty cache. */
 void cache_init(struct cache *c, size_t budget_bytes);
-/* Frees the cache. All pins must have been released. */
+/* Frees the cache. All references must have been released. */
 void cache_deinit(struct cache *c);
-/* Returns the pinned frame of page `id`, or NULL. */
-struct bolt_frame *cache_pin(struct cache *c, uint64_t id);
-/* Like cache_pin, but returns false instead of waiting for the mutex, whose holder may have been
+/* Returns a new reference to the frame of page `id`, or NULL. */
+struct bolt_frame *cache_get(struct cache *c, uint64_t id);
+/* Like cache_get, but returns false instead of waiting for the mutex, whose holder may have been
  * descheduled. */
-bool cache_try_pin(struct cache *c, uint64_t id, struct bolt_frame **out);
+bool cache_try_get(struct cache *c, uint64_t id, struct bolt_frame **out);
 /* Locks the cache for several lookups, or returns false if it is busy. No frame is evicted until
- * cache_unlock, so only frames that the caller keeps need a pin. */
+ * cache_unlock, so only frames that the caller keeps need a reference. */
 bool cache_try_lock(struct cache *c);
 /* Unlocks the cache after cache_try_lock. */
 void cache_unlock(struct cache *c);
-/* Returns the unpinned frame of page `id`, or NULL. The cache must be locked. */
+/* Returns the frame of page `id` without a reference, or NULL. The cache must be locked. */
 struct bolt_frame *cache_lookup_locked(const struct cache *c, uint64_t id);
-/* Pins `f` and counts a hit. The cache must be locked. */
-struct bolt_frame *cache_pin_locked(struct cache *c, struct bolt_frame *f);
-/* Inserts `f`, taking over the reference. Returns a pinned frame of that page: `f`, or one that
+/* Takes a reference to `f` and counts a hit. The cache must be locked. */
+struct bolt_frame *cache_ref_locked(struct cache *c, struct bolt_frame *f);
+/* Inserts `f`, taking over the reference. Returns a referenced frame of that page: `f`, or one that
  * another thread inserted first. */
 struct bolt_frame *cache_insert(struct cache *c, struct bolt_frame *f, enum cache_use use);
 /* Installs `f` as the new content of its page, taking over the reference. */
 void cache_replace(struct cache *c, struct bolt_frame *f);
-/* Makes `f`, a pinned frame of the newest state, resident if there is space. */
+/* Makes `f`, a referenced frame of the newest state, resident if there is space. */
 void cache_set_resident(struct cache *c, struct bolt_frame *f);
 /* Makes page `id` evictable again. Called when a write tx frees it. */
 void cache_clear_resident(struct cache *c, uint64_t id);
-/* Resets the limit to its initial value and evicts a bounded number of unpinned frames. */
+/* Resets the limit to its initial value and evicts a bounded number of unreferenced frames. */
 void cache_shrink(struct cache *c);
 /* Takes back the space added for CACHE_TEMPORARY frames, evicting in small steps and yielding the
  * CPU in between. */

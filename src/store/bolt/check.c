@@ -44,8 +44,8 @@ struct check {
     struct buf nested_roots;   /* array of struct page_ref */
 };
 
-/* A key and the pinned frame that contains it. */
-struct pinned_key {
+/* A key and the referenced frame that contains it. */
+struct frame_key {
     struct slice key;
     struct bolt_frame *frame;
 };
@@ -57,7 +57,7 @@ struct bounds {
 };
 
 static int check_page(struct check *c, struct page_ref ref, struct bounds bounds,
-                      struct pinned_key *last);
+                      struct frame_key *last);
 
 /* ---- messages ---- */
 
@@ -190,7 +190,7 @@ static void queue_nested_bucket(struct check *c, struct slice value)
 }
 
 static void check_leaf(struct check *c, struct bolt_frame *f, struct bounds bounds, bool is_new,
-                       struct pinned_key *last)
+                       struct frame_key *last)
 {
     const uint8_t *p = f->data;
     uint32_t count = page_count(p);
@@ -203,12 +203,12 @@ static void check_leaf(struct check *c, struct bolt_frame *f, struct bounds boun
         }
     }
     if (count > 0) {
-        *last = (struct pinned_key){page_leaf_key(p, count - 1), frame_pin(f)};
+        *last = (struct frame_key){page_leaf_key(p, count - 1), frame_ref(f)};
     }
 }
 
 static int check_branch(struct check *c, struct bolt_frame *f, struct bounds bounds,
-                        struct pinned_key *last)
+                        struct frame_key *last)
 {
     const uint8_t *p = f->data;
     uint32_t count = page_count(p);
@@ -218,9 +218,9 @@ static int check_branch(struct check *c, struct bolt_frame *f, struct bounds bou
         struct key_position k = {ref.id, "branch", i, page_branch_key(p, i)};
         check_order(c, &k, bounds);
         struct bounds below = {k.key, i + 1 < count ? page_branch_key(p, i + 1) : bounds.max};
-        struct pinned_key child = {SLICE_NULL, NULL};
+        struct frame_key child = {SLICE_NULL, NULL};
         err = check_page(c, ref, below, &child);
-        frame_unpin(last->frame);
+        frame_unref(last->frame);
         *last = child;
         bounds.min = last->key;
     }
@@ -291,7 +291,7 @@ static int read_extent(struct check *c, uint64_t id, struct bolt_frame **out)
 
 /* Checks a subtree and sets *last to its last key, if it has one. */
 static int check_page(struct check *c, struct page_ref ref, struct bounds bounds,
-                      struct pinned_key *last)
+                      struct frame_key *last)
 {
     uint64_t id = ref.id;
     if (c->depth >= BOLT_DEPTH_MAX) {
@@ -316,7 +316,7 @@ static int check_page(struct check *c, struct page_ref ref, struct bounds bounds
             err = check_branch(c, f, bounds, last);
         }
     }
-    frame_unpin(f);
+    frame_unref(f);
     c->depth--;
     return err;
 }
@@ -324,10 +324,10 @@ static int check_page(struct check *c, struct page_ref ref, struct bounds bounds
 /* Checks a bucket's tree, and then the trees of its nested buckets. */
 static int check_tree(struct check *c, struct page_ref root)
 {
-    struct pinned_key last = {SLICE_NULL, NULL};
+    struct frame_key last = {SLICE_NULL, NULL};
     c->depth = 0;
     int err = check_page(c, root, (struct bounds){SLICE_NULL, SLICE_NULL}, &last);
-    frame_unpin(last.frame);
+    frame_unref(last.frame);
     emit_deferred(c);
     struct buf nested_roots = c->nested_roots;
     c->nested_roots = BUF_INIT;
@@ -374,7 +374,7 @@ static int read_stored_list(struct check *c)
     if (err == 0 && page_flags(f->data) != PAGE_FREELIST) {
         err =
             error_append(&error, ERR_CORRUPT, "no freelist page, flags 0x%x", page_flags(f->data));
-        frame_unpin(f);
+        frame_unref(f);
     }
     if (err != 0) {
         if (err == ERR_CORRUPT) {
@@ -406,7 +406,7 @@ static int read_stored_list(struct check *c)
     for (uint64_t i = 0; i < count; i++) {
         add_freed(c, load_le64(ids + 8 * (first + i)));
     }
-    frame_unpin(f);
+    frame_unref(f);
     return 0;
 }
 

@@ -79,7 +79,7 @@ struct compact {
     uint32_t pairs_max;
     uint32_t pairs;
     size_t bytes;
-    /* names of the enclosing buckets; cursors pin their bytes */
+    /* names of the enclosing buckets; cursors keep their bytes */
     struct slice path[BOLT_NEST_MAX];
     unsigned depth;
 };

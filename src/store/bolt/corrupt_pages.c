@@ -31,7 +31,7 @@ static void remove_entry(struct corrupt_pages *d, struct corrupt_entry *entry)
     ensure(map_remove(&d->by_id, entry->ref.id) == entry);
     list_remove(&entry->node);
     atomic_fetch_sub(&d->len, 1);
-    frame_unpin(entry->contents);
+    frame_unref(entry->contents);
     mem_free(entry);
 }
 
@@ -52,7 +52,7 @@ void corrupt_pages_add(struct corrupt_pages *d, struct page_ref ref, struct bolt
     if (entry != NULL && entry->ref.checksum == ref.checksum &&
         (entry->contents != NULL || contents == NULL)) {
         (void)pthread_mutex_unlock(&d->mutex);
-        frame_unpin(contents);
+        frame_unref(contents);
         return;
     }
     bool is_new = entry == NULL;
@@ -71,7 +71,7 @@ void corrupt_pages_add(struct corrupt_pages *d, struct page_ref ref, struct bolt
         atomic_fetch_add(&d->detected, is_new);
     }
     (void)pthread_mutex_unlock(&d->mutex);
-    frame_unpin(contents);
+    frame_unref(contents);
 }
 
 bool corrupt_pages_find(struct corrupt_pages *d, struct page_ref ref, struct bolt_frame **out)
@@ -83,7 +83,7 @@ bool corrupt_pages_find(struct corrupt_pages *d, struct page_ref ref, struct bol
     (void)pthread_mutex_lock(&d->mutex);
     const struct corrupt_entry *entry = map_get(&d->by_id, ref.id);
     bool is_known = entry != NULL && entry->ref.checksum == ref.checksum;
-    *out = is_known ? frame_pin(entry->contents) : NULL;
+    *out = is_known ? frame_ref(entry->contents) : NULL;
     (void)pthread_mutex_unlock(&d->mutex);
     return is_known;
 }

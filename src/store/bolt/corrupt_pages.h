@@ -3,9 +3,9 @@
  * Table of the extents that are corrupt or unreadable on disk.
  *
  * No byte of such an extent may be used, but its correct contents are often known from the cache or
- * from a peer. An entry then holds them as a pinned frame and serves reads until a relocation pass
- * (relocate.c) rewrites the extent elsewhere. The entry is removed when no reader can reach the old
- * pages.
+ * from a peer. An entry then holds them as a referenced frame and serves reads until a relocation
+ * pass (relocate.c) rewrites the extent elsewhere. The entry is removed when no reader can reach
+ * the old pages.
  *
  * Invariants:
  * - G1: The contents of an entry match the checksum in the extent's parent. Contents are never
@@ -43,7 +43,8 @@ void corrupt_pages_deinit(struct corrupt_pages *d);
 /* Records a corrupt extent. Takes over the reference to `contents`, which is NULL if they are
  * unknown. */
 void corrupt_pages_add(struct corrupt_pages *d, struct page_ref ref, struct bolt_frame *contents);
-/* Returns true if the extent is known to be corrupt. Sets *out to its pinned contents, or NULL. */
+/* Returns true if the extent is known to be corrupt. Sets *out to its referenced contents, or
+ * NULL. */
 bool corrupt_pages_find(struct corrupt_pages *d, struct page_ref ref, struct bolt_frame **out);
 /* Returns true if the extent is corrupt and its contents are unknown. */
 bool corrupt_pages_is_missing(struct corrupt_pages *d, uint64_t id);

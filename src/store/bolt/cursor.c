@@ -2,15 +2,16 @@
  *
  * Cursors: ordered iteration over one bucket.
  *
- * A cursor is the path from the root to an element, with one pinned page per level. A move within a
- * leaf changes only the last level. A move to another leaf works on a copy of the path, so an error
- * such as ERR_COLD leaves the position unchanged. If a write tx has modified the bucket since the
- * last move (`generation`), the cursor seeks its key again; key bytes stay valid until the tx ends.
+ * A cursor is the path from the root to an element, with one referenced page per level. A move
+ * within a leaf changes only the last level. A move to another leaf works on a copy of the path, so
+ * an error such as ERR_COLD leaves the position unchanged. If a write tx has modified the bucket
+ * since the last move (`generation`), the cursor seeks its key again; key bytes stay valid until
+ * the tx ends.
  *
  * Invariants:
  * - K1: Every page entered lies in the key range that its parent assigns. Keys are therefore
  *   monotonic, and iteration over a corrupt tree terminates.
- * - K2: Each level holds one pin, which is released exactly once.
+ * - K2: Each level holds one reference, which is released exactly once.
  */
 #include "bolt/tree.h"
 
@@ -25,7 +26,7 @@ static void path_release(struct cursor_path *path)
 {
     ensure(path->depth <= BOLT_DEPTH_MAX);
     for (unsigned i = 0; i < path->depth; i++) {
-        frame_unpin(path->levels[i].frame);
+        frame_unref(path->levels[i].frame);
     }
     path->depth = 0;
 }
@@ -129,7 +130,7 @@ static int path_descend(const struct bolt_cursor *c, struct cursor_path *path, b
 
 static void path_pop(struct cursor_path *path)
 {
-    frame_unpin(path_last(path)->frame);
+    frame_unref(path_last(path)->frame);
     path->depth--;
 }
 
@@ -225,7 +226,7 @@ void bolt_cursor_init(struct bolt_cursor *c, struct bolt_tx *tx, struct bolt_buc
 void bolt_cursor_release(struct bolt_cursor *c)
 {
     for (unsigned i = 0; i < c->depth; i++) {
-        frame_unpin(c->levels[i].frame);
+        frame_unref(c->levels[i].frame);
     }
     c->depth = 0;
     c->key = SLICE_NULL;
@@ -301,14 +302,14 @@ int bolt_cursor_seek(struct bolt_cursor *c, struct slice key, struct bolt_item *
     return finish_move(c, &path, err, out);
 }
 
-/* Copies the cursor's path and pins its frames again. */
+/* Copies the cursor's path with new references to its frames. */
 static void path_copy(const struct bolt_cursor *c, struct cursor_path *path)
 {
     ensure(c->depth <= BOLT_DEPTH_MAX);
     path->depth = c->depth;
     memcpy(path->levels, c->levels, c->depth * sizeof(path->levels[0]));
     for (unsigned i = 0; i < path->depth; i++) {
-        (void)frame_pin(path->levels[i].frame);
+        (void)frame_ref(path->levels[i].frame);
     }
 }
 

@@ -65,7 +65,7 @@ static int mark_freelist(struct rebuild *r)
     }
     int err = pager_read_raw(r->tx, db->meta.freelist, &error, &f);
     if (err == 0 && page_flags(f->data) != PAGE_FREELIST) {
-        frame_unpin(f);
+        frame_unref(f);
         err = error_append(&error, ERR_CORRUPT, "is not a freelist page");
     }
     if (err == ERR_CORRUPT) {
@@ -77,7 +77,7 @@ static int mark_freelist(struct rebuild *r)
     }
     err = mark_extent(r, f);
     db->stored_freelist_pages = f->page_count;
-    frame_unpin(f);
+    frame_unref(f);
     return err;
 }
 

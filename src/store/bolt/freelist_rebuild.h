@@ -12,9 +12,9 @@
  *     SCAN_NEEDED -> (bolt_scrub_step ...) -> SCAN_DONE -> (next write tx) -> KNOWN
  *          ^---------- SCAN_FAILED <------------/
  *
- * The scan pins no state. A page of unknown status is never allocated, so either every state since
- * opening reaches it or none does, and each step may use the newest state. Pages freed in the
- * meantime are known and are reused as usual.
+ * The scan keeps no read tx open. A page of unknown status is never allocated, so either every
+ * state since opening reaches it or none does, and each step may use the newest state. Pages freed
+ * in the meantime are known and are reused as usual.
  *
  * Invariants:
  * - N1: Unknown pages become free only if all used pages were visited and the remaining count

@@ -51,9 +51,9 @@ static int height_of(struct bolt_tx *tx, const uint8_t *p, unsigned depth)
     int below = -1;
     for (uint32_t i = page_count(p); i-- > 0 && below < 0 && depth < BOLT_DEPTH_MAX;) {
         struct bolt_frame *f; /* start at the end, where pages are most likely cached */
-        if (pager_pin(tx, page_branch_child(p, i), BOLT_READ_SCAN, &f) == 0) {
+        if (pager_get(tx, page_branch_child(p, i), BOLT_READ_SCAN, &f) == 0) {
             below = height_of(tx, f->data, depth + 1);
-            frame_unpin(f);
+            frame_unref(f);
         }
     }
     return below < 0 ? -1 : below + 1;
@@ -67,9 +67,9 @@ static void search(struct search *s, const uint8_t *p, struct slice hi, int heig
     for (uint32_t i = 0; i < page_count(p) && s->count < s->max; i++) {
         struct page_ref ref = page_branch_child(p, i);
         struct bolt_frame *f;
-        if (height > 1 && pager_pin(s->tx, ref, BOLT_READ_SCAN, &f) == 0) {
+        if (height > 1 && pager_get(s->tx, ref, BOLT_READ_SCAN, &f) == 0) {
             search(s, f->data, child_upper_bound(p, i, hi), height - 1);
-            frame_unpin(f);
+            frame_unref(f);
         } else if (height == 1 && ref.pages > 0 &&
                    corrupt_pages_is_missing(&s->tx->db->corrupt_pages, ref.id)) {
             add_result(s, ref, page_branch_key(p, i), child_upper_bound(p, i, hi));
@@ -84,9 +84,9 @@ size_t bolt_missing_pages_find(struct bolt_tx *tx, struct bolt_missing_page *out
     struct bolt_frame *f;
     ensure(tx->db->record_bucket != NULL);
     if (bolt_bucket_open(tx, NULL, 0, slice_cstr(tx->db->record_bucket), &b) == 0 && b->root != 0 &&
-        pager_pin(tx, bucket_root(b), BOLT_READ_SCAN, &f) == 0) {
+        pager_get(tx, bucket_root(b), BOLT_READ_SCAN, &f) == 0) {
         search(&s, f->data, SLICE_NULL, height_of(tx, f->data, 1));
-        frame_unpin(f);
+        frame_unref(f);
     }
     return s.count;
 }
@@ -131,7 +131,7 @@ int bolt_page_repair(struct bolt_db *db, const struct bolt_missing_page *missing
         page_build_leaf(&b, 0, items[i].key, items[i].value);
     }
     if (page_checksum(f->data, len) != missing->checksum) {
-        frame_unpin(f);
+        frame_unref(f);
         return ERR_MISMATCH;
     }
     corrupt_pages_add(&db->corrupt_pages, ref, f);

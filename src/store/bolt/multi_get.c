@@ -5,7 +5,7 @@
  * A large range request reads a thousand records from all over the file. Separate lookups would
  * each stall on about six CPU cache misses. Here all keys descend together, one level at a time,
  * and the next page of each is prefetched while the others are processed. The cache is locked
- * during the descent, so only the leaves need pins.
+ * during the descent, so only the leaves need references.
  */
 #include "bolt/internal.h"
 
@@ -28,7 +28,7 @@ static struct bolt_frame *prefetch_frame(const struct bolt_tx *tx, uint64_t id)
     return f;
 }
 
-/* Only a corrupt tree refers to an extent beyond this state's high-water mark (see pager_pin). */
+/* Only a corrupt tree refers to an extent beyond this state's high-water mark (see pager_get). */
 static bool is_usable(const struct bolt_tx *tx, const struct bolt_frame *f)
 {
     return f != NULL && f->id < tx->meta.hwm && f->page_count <= tx->meta.hwm - f->id;
@@ -57,14 +57,14 @@ static bool step_down(const struct bolt_tx *tx, const struct slice *keys, size_t
     return from != NULL;
 }
 
-/* The last of consecutive keys in a leaf holds the pin for all of them, because each atomic
+/* The last of consecutive keys in a leaf holds the reference for all of them, because each atomic
  * increment stalls on memory. */
 static bool is_last_in_leaf(struct bolt_frame *const *at, size_t count, size_t i)
 {
     return i + 1 == count || at[i + 1] != at[i];
 }
 
-static void pin_leaves(const struct bolt_bucket *b, const struct slice *keys, size_t count,
+static void ref_leaves(const struct bolt_bucket *b, const struct slice *keys, size_t count,
                        struct bolt_frame **at)
 {
     struct cache *cache = &b->tx->db->cache;
@@ -79,7 +79,7 @@ static void pin_leaves(const struct bolt_bucket *b, const struct slice *keys, si
     }
     for (size_t i = 0; i < count; i++) {
         if (at[i] != NULL && is_last_in_leaf(at, count, i)) {
-            page_leaf_prefetch_ends(cache_pin_locked(cache, at[i])->data);
+            page_leaf_prefetch_ends(cache_ref_locked(cache, at[i])->data);
         }
     }
 }
@@ -105,7 +105,7 @@ void bolt_bucket_multi_get(const struct bolt_bucket *b, const struct slice *keys
     ensure(!b->tx->is_writable);
     ensure(count <= BOLT_MULTI_GET_MAX);
     if (b->root != 0 && cache_try_lock(cache)) {
-        pin_leaves(b, keys, count, at);
+        ref_leaves(b, keys, count, at);
         cache_unlock(cache);
     }
     for (size_t i = 0; i < count && count > 1; i++) {

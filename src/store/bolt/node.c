@@ -32,7 +32,7 @@ void node_destroy(struct bolt_node *n)
 {
     ensure(n->count <= n->cap);
     list_remove(&n->link);
-    frame_unpin(n->frame);
+    frame_unref(n->frame);
     mem_free(n->elements);
     mem_free(n);
 }
@@ -181,7 +181,7 @@ int node_child(struct bolt_tx *tx, struct bolt_node *n, uint32_t i, struct bolt_
     struct element *e = &n->elements[i];
     if (e->child.node == NULL) {
         struct bolt_frame *frame;
-        int err = pager_pin(tx, element_ref(e), 0, &frame);
+        int err = pager_get(tx, element_ref(e), 0, &frame);
         if (err != 0) {
             return err;
         }

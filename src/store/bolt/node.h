@@ -5,7 +5,7 @@
  * A batch often changes a thousand records on a few pages, so pages are rebuilt only once, at
  * commit. Every page on the path from a changed leaf to its root becomes a node. A branch element
  * points to its child's node if there is one, and otherwise to the child's page. A node owns only
- * its element array. Keys and values stay in the pinned frame, the tx's arena or the caller's
+ * its element array. Keys and values stay in the referenced frame, the tx's arena or the caller's
  * memory.
  *
  * Separator keys may be stale during the tx, but are never above their child's first key, except
@@ -48,7 +48,7 @@ struct element {
 
 struct bolt_node {
     struct list_node link; /* in tx.nodes */
-    /* the source page, pinned because keys and values point into it */
+    /* the source page, referenced because keys and values point into it */
     struct bolt_frame *frame;
     uint64_t id; /* the page that it replaces; 0: none */
     uint64_t page_count;

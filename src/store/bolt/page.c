@@ -178,16 +178,16 @@ int page_validate_header(const uint8_t *p, uint64_t id, uint64_t hwm, struct buf
 
 static int validate_leaf_bounds(const uint8_t *p, size_t len, bool is_inline, struct buf *error);
 
-static int validate_inline(struct slice image, struct buf *error)
+static int validate_inline(struct slice page, struct buf *error)
 {
-    if (image.len < PAGE_HEADER_BYTES) {
-        return error_append(error, ERR_CORRUPT, "inline bucket of %zu bytes", image.len);
+    if (page.len < PAGE_HEADER_BYTES) {
+        return error_append(error, ERR_CORRUPT, "inline bucket of %zu bytes", page.len);
     }
-    if (page_flags(image.data) != PAGE_LEAF) {
+    if (page_flags(page.data) != PAGE_LEAF) {
         return error_append(error, ERR_CORRUPT, "inline bucket is not a leaf, flags 0x%x",
-                            page_flags(image.data));
+                            page_flags(page.data));
     }
-    return validate_leaf_bounds(image.data, image.len, true, error);
+    return validate_leaf_bounds(page.data, page.len, true, error);
 }
 
 static int validate_bucket_value(struct slice value, struct buf *error)

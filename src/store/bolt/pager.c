@@ -59,7 +59,7 @@ static int read_overflow(struct bolt_tx *tx, enum read_mode mode, struct bolt_fr
     }
     uint64_t pages = (uint64_t)page_overflow(first->data) + 1;
     if (pages == 1) {
-        *out = frame_pin(first);
+        *out = frame_ref(first);
         return 0;
     }
     struct bolt_frame *f = NULL;
@@ -71,7 +71,7 @@ static int read_overflow(struct bolt_tx *tx, enum read_mode mode, struct bolt_fr
     err = read_bytes(db, mode, f->data + first->len, f->len - first->len,
                      first->id * db->page_size + first->len);
     if (err != 0) {
-        frame_unpin(f);
+        frame_unref(f);
         return err;
     }
     *out = f;
@@ -98,7 +98,7 @@ static int read_known_length(struct bolt_tx *tx, enum read_mode mode, struct pag
                            page_overflow(f->data), ref.pages - 1u);
     }
     if (err != 0) {
-        frame_unpin(f);
+        frame_unref(f);
         return err;
     }
     *out = f;
@@ -117,7 +117,7 @@ static int read_unknown_length(struct bolt_tx *tx, enum read_mode mode, uint64_t
     if (err == 0) {
         err = read_overflow(tx, mode, first, error, out);
     }
-    frame_unpin(first);
+    frame_unref(first);
     return err;
 }
 
@@ -171,7 +171,7 @@ static int read_valid(struct bolt_tx *tx, enum read_mode mode, struct page_ref r
     }
     err = verify_extent(f, ref.checksum, error);
     if (err != 0) {
-        frame_unpin(f);
+        frame_unref(f);
         return err;
     }
     corrupt_pages_forget(&tx->db->corrupt_pages, ref.id);
@@ -200,13 +200,13 @@ static int recover(struct bolt_tx *tx, struct page_ref ref, int err, struct buf 
         return report_read(tx, ref.id, err, error);
     }
     if (!corrupt_pages_find(&db->corrupt_pages, ref, &f)) {
-        f = cache_pin(&db->cache, ref.id);
+        f = cache_get(&db->cache, ref.id);
         if (f != NULL && ref.checksum != 0 && page_checksum(f->data, f->len) != ref.checksum) {
-            frame_unpin(f);
+            frame_unref(f);
             f = NULL;
         }
         (void)report_read(tx, ref.id, err, error);
-        corrupt_pages_add(&db->corrupt_pages, ref, frame_pin(f));
+        corrupt_pages_add(&db->corrupt_pages, ref, frame_ref(f));
     }
     *out = f;
     return f != NULL ? 0 : report_read(tx, ref.id, err, error);
@@ -232,7 +232,7 @@ int pager_verify(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **ou
     struct bolt_frame *known;
     int err = read_valid(tx, READ_BLOCKING, ref, &error, out);
     if (err != 0 && recover(tx, ref, err, &error, &known) == 0) {
-        frame_unpin(known);
+        frame_unref(known);
     }
     buf_deinit(&error);
     return err;
@@ -252,11 +252,11 @@ static enum cache_use cache_use(const struct bolt_tx *tx, enum read_mode mode, u
 
 /* Waits neither for the disk nor for the cache mutex. If the mutex is busy, a private copy from the
  * kernel's page cache costs only microseconds. */
-static int pin_nonblocking(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out)
+static int get_nonblocking(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out)
 {
     struct bolt_db *db = tx->db;
     struct bolt_frame *f = NULL;
-    bool is_cache_available = cache_try_pin(&db->cache, ref.id, &f);
+    bool is_cache_available = cache_try_get(&db->cache, ref.id, &f);
     if (f == NULL) {
         if (read_valid(tx, READ_NONBLOCKING, ref, NULL, &f) != 0) {
             return ERR_COLD; /* the blocking retry diagnoses the cause */
@@ -267,12 +267,12 @@ static int pin_nonblocking(struct bolt_tx *tx, struct page_ref ref, struct bolt_
     return 0;
 }
 
-static int pin_blocking(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags,
+static int get_blocking(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags,
                         struct bolt_frame **out)
 {
     struct buf error = BUF_INIT;
     struct cache *cache = &tx->db->cache;
-    *out = cache_pin(cache, ref.id);
+    *out = cache_get(cache, ref.id);
     if (*out != NULL) {
         return 0;
     }
@@ -292,20 +292,20 @@ static int pin_blocking(struct bolt_tx *tx, struct page_ref ref, unsigned read_f
     return 0;
 }
 
-int pager_pin(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags, struct bolt_frame **out)
+int pager_get(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags, struct bolt_frame **out)
 {
     struct bolt_frame *f = NULL;
     if (ref.id < 2 || ref.id >= tx->meta.hwm) {
         return db_report_page(tx, ref.id, "referenced, but out of bounds");
     }
-    int err = (read_flags & BOLT_READ_CACHED) != 0 ? pin_nonblocking(tx, ref, &f)
-                                                   : pin_blocking(tx, ref, read_flags, &f);
+    int err = (read_flags & BOLT_READ_CACHED) != 0 ? get_nonblocking(tx, ref, &f)
+                                                   : get_blocking(tx, ref, read_flags, &f);
     if (err != 0) {
         return err;
     }
     /* Only a corrupt tree can refer to a newer, longer extent with this page number. */
     if (f->page_count > tx->meta.hwm - ref.id) {
-        frame_unpin(f);
+        frame_unref(f);
         return db_report_page(tx, ref.id, "reaches beyond the high-water mark");
     }
     ensure(f->id == ref.id);

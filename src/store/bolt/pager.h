@@ -10,11 +10,11 @@
 
 #include "bolt/internal.h"
 
-/* Returns a pinned branch or leaf extent of the tx's state. An extent read from the file is
+/* Returns a referenced branch or leaf extent of the tx's state. An extent read from the file is
  * verified against the checksum in `ref`, if there is one. */
-MUST_USE int pager_pin(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags,
+MUST_USE int pager_get(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags,
                        struct bolt_frame **out);
-/* Like pager_pin, but reads from the disk, bypassing this cache and the kernel's. Corruption is
+/* Like pager_get, but reads from the disk, bypassing this cache and the kernel's. Corruption is
  * recorded (corrupt_pages.h), and is an error only if the correct contents are unknown. */
 MUST_USE int pager_read_direct(struct bolt_tx *tx, struct page_ref ref, struct bolt_frame **out);
 /* Reads the extent as a copy of the file would contain it, bypassing the page cache. Corruption is

@@ -9,8 +9,8 @@
  * with its right sibling if it is the first. Spilling splits a result that is too large. A root
  * branch with one child is replaced by that child.
  *
- * Keys and values that a merged node borrowed stay pinned by the frame of the removed node. Reading
- * a sibling can fail; nothing on disk has changed at that point.
+ * Keys and values that a merged node borrowed stay valid through the frame of the removed node.
+ * Reading a sibling can fail; nothing on disk has changed at that point.
  */
 #include "bolt/node.h"
 #include "bolt/pager.h"
@@ -46,7 +46,7 @@ static bool is_underfull(const struct bolt_bucket *b, const struct bolt_node *n)
     return true;
 }
 
-/* Frees the node's page. Its frame stays pinned, because keys and values may point into it. */
+/* Frees the node's page. Its frame stays referenced, because keys and values may point into it. */
 static int drop_page(struct bolt_tx *tx, struct bolt_node *n)
 {
     ensure(n->id == 0 || n->page_count > 0);

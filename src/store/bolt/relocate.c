@@ -54,7 +54,7 @@ static bool is_repairable(const struct step *s, uint64_t id)
 }
 
 /* Returns true if there is free space for the extent. A multi-page extent may also move to any
- * lower position beyond the target; otherwise one 1 MiB value could pin the end of the file
+ * lower position beyond the target; otherwise one 1 MiB value could block the end of the file
  * forever. That ends the step, so that two extents do not count on the same space. */
 static bool reserve_destination(struct step *s, const struct bolt_frame *f)
 {
@@ -120,10 +120,10 @@ static int relocate_leaves(struct step *s, const struct page_node *branch, uint3
             return 0;
         }
         struct bolt_frame *f;
-        err = pager_pin(s->tx, ref, BOLT_READ_SCAN, &f);
+        err = pager_get(s->tx, ref, BOLT_READ_SCAN, &f);
         if (err == 0) {
             err = relocate_extent(s, f, page_node_key(branch, i));
-            frame_unpin(f);
+            frame_unref(f);
         } else if (err == ERR_CORRUPT) {
             err = 0; /* the contents are missing; the leaf stays until it is repaired */
         }

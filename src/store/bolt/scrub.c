@@ -68,7 +68,7 @@ static int scrub_extent(struct scrub_step *step, struct page_ref ref, struct sli
     }
     thread_yield();
     bool rebuilds_freelist = step->scrub->rebuilds_freelist;
-    int err = rebuilds_freelist          ? pager_pin(step->tx, ref, BOLT_READ_SCAN, &f)
+    int err = rebuilds_freelist          ? pager_get(step->tx, ref, BOLT_READ_SCAN, &f)
               : step->scrub->is_for_copy ? pager_verify(step->tx, ref, &f)
                                          : pager_read_direct(step->tx, ref, &f);
     if ((err == ERR_CORRUPT || err == ERR_IO) && !step->scrub->is_for_copy) {
@@ -94,7 +94,7 @@ static int scrub_extent(struct scrub_step *step, struct page_ref ref, struct sli
     } else {
         err = scrub_children(step, f->data, from, depth);
     }
-    frame_unpin(f);
+    frame_unref(f);
     return err;
 }
 

@@ -13,10 +13,10 @@ int page_node_root(const struct bolt_bucket *b, unsigned read_flags, struct page
     if (b->root == 0) {
         ensure(b->inline_page != NULL);
         out->page = b->inline_page;
-        out->frame = frame_pin(b->inline_frame);
+        out->frame = frame_ref(b->inline_frame);
         return 0;
     }
-    int err = pager_pin(b->tx, bucket_root(b), read_flags, &out->frame);
+    int err = pager_get(b->tx, bucket_root(b), read_flags, &out->frame);
     if (err == 0) {
         out->page = out->frame->data;
     }
@@ -39,7 +39,7 @@ int page_node_child(const struct bolt_bucket *b, const struct page_node *p, uint
     } else {
         ref = page_branch_child(p->page, i);
     }
-    int err = pager_pin(b->tx, ref, read_flags, &out->frame);
+    int err = pager_get(b->tx, ref, read_flags, &out->frame);
     if (err == 0) {
         out->page = out->frame->data;
     }
@@ -123,7 +123,7 @@ static int root_node(struct bolt_bucket *b, struct bolt_node **out)
             b->root_node = node_from_inline(b->tx, b->inline_page);
         } else {
             struct bolt_frame *frame;
-            int err = pager_pin(b->tx, bucket_root(b), 0, &frame);
+            int err = pager_get(b->tx, bucket_root(b), 0, &frame);
             if (err != 0) {
                 return err;
             }

@@ -9,7 +9,7 @@
  * - T1: Either `page` or `node` is set. `frame` is set if the page is in a frame.
  * - T2: Element indexes are below the count (asserted).
  *
- * Ownership: a page_node holds its pin until page_node_release. Thread: the tx's.
+ * Ownership: a page_node holds its reference until page_node_release. Thread: the tx's.
  */
 #ifndef BOLT_TREE_H
 #define BOLT_TREE_H
@@ -28,10 +28,10 @@ MUST_USE int page_node_root(const struct bolt_bucket *b, unsigned read_flags,
 /* Returns child `i` of the branch `p`. */
 MUST_USE int page_node_child(const struct bolt_bucket *b, const struct page_node *p, uint32_t i,
                              unsigned read_flags, struct page_node *out);
-/* Unpins the frame, if there is one. */
+/* Releases the frame, if there is one. */
 static inline void page_node_release(struct page_node *p)
 {
-    frame_unpin(p->frame);
+    frame_unref(p->frame);
     p->frame = NULL;
 }
 
@@ -64,7 +64,7 @@ uint32_t page_node_branch_search(const struct page_node *p, struct slice key);
 /* Reports a tree that is too deep or cyclic, and returns ERR_CORRUPT. */
 int tree_report_depth(const struct bolt_bucket *b);
 
-/* The result of a lookup. `value` is borrowed from the pinned `frame` or from the write tx. */
+/* The result of a lookup. `value` is borrowed from the referenced `frame` or from the write tx. */
 struct tree_entry {
     struct slice value;
     uint32_t flags;
@@ -73,7 +73,7 @@ struct tree_entry {
     uint32_t index;         /* position in the leaf */
 };
 
-/* Looks up `key`. The caller unpins out->frame. Returns 0, ERR_NOT_FOUND, ERR_COLD or a read
+/* Looks up `key`. The caller releases out->frame. Returns 0, ERR_NOT_FOUND, ERR_COLD or a read
  * error. */
 MUST_USE int tree_find(const struct bolt_bucket *b, unsigned read_flags, struct slice key,
                        struct tree_entry *out);

@@ -92,7 +92,7 @@ static void tx_free(struct bolt_tx *tx)
     LIST_FOREACH (&tx->buckets, n) {
         struct bolt_bucket *b = LIST_ENTRY(n, struct bolt_bucket, node);
         list_remove(n);
-        frame_unpin(b->inline_frame);
+        frame_unref(b->inline_frame);
         mem_free(b);
     }
     LIST_FOREACH (&tx->nodes, n) {
@@ -100,7 +100,7 @@ static void tx_free(struct bolt_tx *tx)
         tx_maybe_yield(tx, TX_WORK_ELEMENT);
     }
     for (size_t i = 0; i < tx->dirty.len; i++) {
-        frame_unpin(tx->dirty.frames[i]);
+        frame_unref(tx->dirty.frames[i]);
     }
     mem_free(tx->dirty.frames);
     if (tx->is_low_priority) {

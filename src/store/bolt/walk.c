@@ -95,7 +95,7 @@ static int walk_page(const struct walk *w, struct page_ref ref, struct walk_posi
         return db_report_page(w->tx, ref.id, "its tree is too deep or contains a cycle");
     }
     struct bolt_frame *f;
-    int err = pager_pin(w->tx, ref, BOLT_READ_SCAN, &f);
+    int err = pager_get(w->tx, ref, BOLT_READ_SCAN, &f);
     if (err != 0) {
         return err;
     }
@@ -110,7 +110,7 @@ static int walk_page(const struct walk *w, struct page_ref ref, struct walk_posi
     if (err == 0) {
         err = page_is_leaf(f->data) ? walk_leaf(w, f->data, &at) : walk_branch(w, f->data, at);
     }
-    frame_unpin(f);
+    frame_unref(f);
     return err;
 }
 

@@ -15,7 +15,7 @@
  * others would have no further effect and get no hash.
  *
  * Invariants:
- * - I1: removal starts when no pin is below the target, and no such pin can be added later.
+ * - I1: removal starts when no hold is below the target, and no such hold can be added later.
  * - I2: finishedCompactRev is written after all removals.
  *
  * Limits per step: MVCC_STEP_KEYS visited, LIMIT_COMPACTION_BATCH removed, MVCC_STEP_BYTES read.
@@ -107,11 +107,11 @@ void compact_resume(struct mvcc_store *s, int64_t scheduled)
     }
 }
 
-static bool is_pinned_below(const struct mvcc_store *s, int64_t rev)
+static bool has_hold_below(const struct mvcc_store *s, int64_t rev)
 {
-    const struct list_node *end = &s->pins.head;
+    const struct list_node *end = &s->holds.head;
     for (const struct list_node *n = end->next; n != end; n = n->next) {
-        if (LIST_ENTRY(n, struct mvcc_pin, node)->rev < rev) {
+        if (LIST_ENTRY(n, struct mvcc_hold, node)->rev < rev) {
             return true;
         }
     }
@@ -127,8 +127,8 @@ enum mvcc_compact_state mvcc_compact_state(const struct mvcc_store *s)
     if (c->needs_hash) {
         return MVCC_COMPACT_HASH;
     }
-    return s->unattached_hashes > 0 || is_pinned_below(s, c->target) ? MVCC_COMPACT_BLOCKED
-                                                                     : MVCC_COMPACT_RUN;
+    return s->unattached_hashes > 0 || has_hold_below(s, c->target) ? MVCC_COMPACT_BLOCKED
+                                                                    : MVCC_COMPACT_RUN;
 }
 
 int64_t mvcc_compact_target(const struct mvcc_store *s)

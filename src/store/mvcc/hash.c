@@ -14,7 +14,7 @@
 
 struct mvcc_hash {
     struct mvcc_store *store;
-    struct mvcc_pin pin;
+    struct mvcc_hold hold;
     uint32_t crc;
     int64_t rev;
     int64_t compact_rev;
@@ -40,7 +40,7 @@ static struct mvcc_hash *hash_create(struct mvcc_store *s, int64_t rev, int64_t 
     h->compact_rev = compact_rev;
     h->is_keep_empty = true;
     h->is_collected = compact_rev < 0; /* no record will be tested against the set */
-    mvcc_pin_add(s, &h->pin, rev);
+    mvcc_hold_add(s, &h->hold, rev);
     s->unattached_hashes++;
     return h;
 }
@@ -242,7 +242,7 @@ void mvcc_hash_end(struct mvcc_hash *h, bool is_ok)
         ensure(s->unattached_hashes > 0);
         s->unattached_hashes--;
     }
-    mvcc_pin_remove(&h->pin);
+    mvcc_hold_remove(&h->hold);
     if (h->is_compaction && s->compaction.target == h->rev) {
         s->compaction.needs_hash = false;
         if (is_ok && h->is_done) {

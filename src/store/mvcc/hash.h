@@ -5,7 +5,7 @@
  * HashKV must be equal on every member and in every release, although members compact at different
  * rates. It reads the whole `key` bucket, so the scan runs on the worker pool:
  *
- *   begin -> collect... -> [seal, await commit, pin a view] -> attach -> run... -> end
+ *   begin -> collect... -> [seal, await commit, acquire a view] -> attach -> run... -> end
  *
  * `begin` fixes the revision R and the compact revision K. `collect` builds the keep set
  * (mvcc/revset.h) in steps. Only records with main <= K are tested against the set, so it holds
@@ -19,7 +19,7 @@
  *
  * Invariants:
  * - H1: no record is removed between begin and attach.
- * - H2: the revision stays pinned until end.
+ * - H2: the revision stays held until end.
  * - H3: the keep set is complete before the first record is hashed.
  *
  * Ownership: the caller owns a struct mvcc_hash from begin to end.
@@ -57,7 +57,7 @@ bool mvcc_compact_hash_is_pending(const struct mvcc_store *s, int64_t rev);
 void mvcc_hash_cancel(struct mvcc_hash *h);
 /* Visits up to `keys_max` keys for the keep set. Returns 0 when done, otherwise ERR_AGAIN. */
 MUST_USE int mvcc_hash_collect(struct mvcc_hash *h, size_t keys_max);
-/* Reports that the caller has pinned a view with everything written before begin. Compaction may
+/* Reports that the caller has acquired a view with everything written before begin. Compaction may
  * remove records again, unless it is waiting for this hash. */
 void mvcc_hash_attach(struct mvcc_hash *h);
 /* Hashes up to `records_max` records. Pass the same source on every call.
@@ -68,7 +68,7 @@ MUST_USE int mvcc_hash_run(struct mvcc_hash *h, const struct mvcc_source *record
                            size_t records_max);
 /* Returns the hash. Valid only after mvcc_hash_run has returned 0. */
 struct mvcc_hash_value mvcc_hash_result(const struct mvcc_hash *h);
-/* Unpins the revision and frees `h`. A completed compaction hash is cached if `is_ok`; the
+/* Releases the revision and frees `h`. A completed compaction hash is cached if `is_ok`; the
  * compaction proceeds in either case. */
 void mvcc_hash_end(struct mvcc_hash *h, bool is_ok);
 /* Lets the pending compaction proceed without a hash. */

@@ -4,12 +4,12 @@
  *
  * Reads, writes, compactions and hashes run interleaved on the main thread, and none may see a
  * partial result of another. A write normally completes within one call. A multi-step write is
- * suspended between steps while readers continue to see the previous revision. A long read pins its
- * revision, and a hash blocks compaction until it has a view.
+ * suspended between steps while readers continue to see the previous revision. A long read holds
+ * its revision, and a hash blocks compaction until it has a view.
  *
  * Invariants:
  * - V1: compact_rev <= current_rev, and txn_main is 0 or current_rev + 1.
- * - V2: a pinned revision was once current. Physical compaction waits for pins below its target.
+ * - V2: a held revision was once current. Physical compaction waits for holds below its target.
  * - V3: the cached compaction hashes ascend by revision.
  */
 #ifndef MVCC_INTERNAL_H
@@ -73,7 +73,7 @@ struct mvcc_store {
     /* meta/scheduledCompactRev and finishedCompactRev; -1 if absent */
     int64_t scheduled_rev;
     int64_t finished_rev;
-    struct list pins;
+    struct list holds;
     struct mvcc_compaction compaction;
     struct mvcc_hash_value hashes[MVCC_HASHES_MAX]; /* ascending by revision */
     size_t hashes_len;
@@ -106,7 +106,7 @@ struct value_ref {
  * ERR_CORRUPT. */
 MUST_USE int value_get(const struct mvcc_store *s, const struct mvcc_values *v, int64_t main,
                        int64_t sub, struct value_ref *out);
-/* Releases the page pin, if any. */
+/* Releases the page reference, if any. */
 void value_release(struct value_ref *r);
 /* Starts a prefetch round: values_begin, values_prefetch..., values_end. */
 void values_begin(struct mvcc_values *v);
@@ -177,7 +177,7 @@ bool txn_op_begin(struct buf *body, enum wire_op_kind kind, int64_t rev, uint64_
 
 /* ---- range_plan.c ---- */
 
-/* Like mvcc_plan_begin, as of `now`, which the caller has pinned. */
+/* Like mvcc_plan_begin, as of `now`, which the caller has held. */
 MUST_USE int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
                            const struct read_snapshot *now, struct mvcc_plan *plan);
 /* Like mvcc_plan_build, but subtracts the visited keys from *keys_left, which must be > 0. */

@@ -17,7 +17,7 @@
  * Invariants:
  * - I1: a write changes nothing until all values that it needs are in memory.
  * - I2: a record is removed only after its revision has left the index. The index drops only what
- *   is invisible at the compact revision and at every pinned revision.
+ *   is invisible at the compact revision and at every held revision.
  * - I3: the index equals the one rebuilt from the records (mvcc_check_records).
  *
  * Ownership: requests are borrowed for the call. A plan copies what it needs.
@@ -87,7 +87,7 @@ struct mvcc_options {
 
 /* Creates an empty store at revision 1. The backend and lessor must outlive it. */
 struct mvcc_store *mvcc_create(const struct mvcc_options *opts);
-/* Frees the store, which may be NULL. No pin, hash or write may be in progress. */
+/* Frees the store, which may be NULL. No hold, hash or write may be in progress. */
 void mvcc_destroy(struct mvcc_store *s);
 
 /* Iterator over the records of the `key` bucket, in order. `next` returns 0, ERR_END or an error.
@@ -198,9 +198,9 @@ bool mvcc_check_records(const struct mvcc_store *s, const struct mvcc_source *re
 
 /* Creates an empty value set, which keeps the records that one request needs in memory. */
 struct mvcc_values *mvcc_values_create(struct mvcc_store *s);
-/* Releases page pins and frees the set, which may be NULL. */
+/* Releases page references and frees the set, which may be NULL. */
 void mvcc_values_destroy(struct mvcc_values *v);
-/* Empties the set and releases its page pins. Keeps the memory for reuse. */
+/* Empties the set and releases its page references. Keeps the memory for reuse. */
 void mvcc_values_clear(struct mvcc_values *v);
 /* Adds a copy of the record at `rev`, unless the set has it. */
 void mvcc_values_add(struct mvcc_values *v, struct backend_rev rev, struct slice stored);
@@ -271,18 +271,19 @@ MUST_USE int mvcc_apply_lease_revoke(struct mvcc_store *s, int64_t lease_id);
 /* ---- range plans ---- */
 
 /* Blocks physical compaction above `rev`, so that the state at `rev` stays readable. */
-struct mvcc_pin {
+struct mvcc_hold {
     struct list_node node;
     int64_t rev;
 };
 
-/* Pins `rev`. The caller owns `pin` and must not move it until it is removed. */
-void mvcc_pin_add(struct mvcc_store *s, struct mvcc_pin *pin, int64_t rev);
-/* Releases a pin. */
-void mvcc_pin_remove(struct mvcc_pin *pin);
+/* Holds `rev`, so that compaction keeps it. The caller owns `hold` and must not move it until it is
+ * removed. */
+void mvcc_hold_add(struct mvcc_store *s, struct mvcc_hold *hold, int64_t rev);
+/* Releases a hold. */
+void mvcc_hold_remove(struct mvcc_hold *hold);
 
-/* Returns true while a plan, hash or other reader pins a revision. */
-bool mvcc_is_pinned(const struct mvcc_store *s);
+/* Returns true while a plan, hash or other reader holds a revision. */
+bool mvcc_has_holds(const struct mvcc_store *s);
 
 struct mvcc_item {
     int64_t main;
@@ -313,7 +314,7 @@ struct mvcc_plan {
     /* Private. */
     enum mvcc_plan_mode mode;
     struct mvcc_store *store;
-    struct mvcc_pin pin;
+    struct mvcc_hold hold;
     int64_t rev;
     int64_t limit; /* 0 = none */
     int64_t max_mod, min_mod, max_create, min_create;
@@ -363,7 +364,7 @@ MUST_USE int mvcc_plan_begin(struct mvcc_store *s, const struct wire_range_req *
 /* Visits up to `keys_max` keys. Returns 0 when the plan is built, or ERR_AGAIN to continue. On
  * ERR_RPC_RESPONSE_TOO_LARGE it has ended the plan. */
 MUST_USE int mvcc_plan_build(struct mvcc_plan *plan, uint64_t keys_max);
-/* Frees the plan's memory and releases its pin. Call exactly once. */
+/* Frees the plan's memory and releases its hold. Call exactly once. */
 void mvcc_plan_end(struct mvcc_plan *plan);
 
 /* Collects the values of a plan with `needs_values`. Returns 0 or ERR_COLD, like
@@ -393,7 +394,7 @@ struct mvcc_sink {
  * (use mvcc_plan_fragment), or ERR_CORRUPT. */
 MUST_USE int mvcc_plan_next(struct mvcc_plan *plan, struct mvcc_sink *sink);
 
-/* Returns the plan's backend, from which the caller pins views for fragments. */
+/* Returns the plan's backend, from which the caller acquires views for fragments. */
 struct backend *mvcc_plan_backend(const struct mvcc_plan *plan);
 /* A part of the response body, with gaps for the values that are not cached. */
 struct mvcc_fragment;
@@ -445,7 +446,7 @@ enum mvcc_compact_state {
     MVCC_COMPACT_IDLE,
     /* waiting for mvcc_hash_end or mvcc_compact_hash_skip (mvcc/hash.h) */
     MVCC_COMPACT_HASH,
-    MVCC_COMPACT_BLOCKED, /* waiting for a pin below the target, or for a hash to attach */
+    MVCC_COMPACT_BLOCKED, /* waiting for a hold below the target, or for a hash to attach */
     MVCC_COMPACT_RUN,     /* mvcc_compact_step has work to do */
 };
 

@@ -13,11 +13,11 @@
  * - SORTED: all matches become rows (range_sort.c).
  *
  * Invariants:
- * - P1: the plan pins its revision, so reloading finds exactly the items that were counted.
+ * - P1: the plan holds its revision, so reloading finds exactly the items that were counted.
  * - P2: loaded <= item_count, and `emitted` never decreases.
  * - P3: a plan is ended once.
  *
- * The caller enforces LIMIT_PLAN_PIN_MS.
+ * The caller enforces LIMIT_PLAN_HOLD_MS.
  */
 #include "base/bytes.h"
 #include "base/err.h"
@@ -198,7 +198,7 @@ int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
         .stream_limit = MVCC_STREAM_CHUNK_FIRST,
     };
     sort_set(plan, req);
-    mvcc_pin_add(s, &plan->pin, rev);
+    mvcc_hold_add(s, &plan->hold, rev);
     struct keyrange r = keyrange_make(req->key, req->range_end);
     if (r.is_single && !plan->strips_values && single_build(plan, req->key)) {
         plan->mode = MVCC_PLAN_SINGLE;
@@ -230,7 +230,7 @@ static int plan_begin(struct mvcc_store *s, const struct wire_range_req *req,
 void mvcc_plan_end(struct mvcc_plan *plan)
 {
     ensure(plan->store != NULL);
-    mvcc_pin_remove(&plan->pin);
+    mvcc_hold_remove(&plan->hold);
     if (plan->items != &plan->inline_item) {
         mem_free(plan->items);
     }
@@ -410,7 +410,7 @@ void plan_load(struct mvcc_plan *plan, uint64_t want)
         struct keystate state;
         struct keyview key;
         bool has_key = keyindex_iter_next(&it, &key, &state);
-        ensure(has_key); /* the pin preserves what was counted (P1) */
+        ensure(has_key); /* the hold preserves what was counted (P1) */
         if (!passes_filters(plan, &state)) {
             continue;
         }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Lifecycle of the store: creation, restore, pins and consistency checks.
+ * Lifecycle of the store: creation, restore, holds and consistency checks.
  */
 #include "mvcc/index_file.h"
 #include "mvcc/internal.h"
@@ -26,7 +26,7 @@ struct mvcc_store *mvcc_create(const struct mvcc_options *opts)
     s->scheduled_rev = -1;
     s->finished_rev = -1;
     keyindex_init(&s->index);
-    list_init(&s->pins);
+    list_init(&s->holds);
     compact_init(s);
     return s;
 }
@@ -36,7 +36,7 @@ void mvcc_destroy(struct mvcc_store *s)
     if (s == NULL) {
         return;
     }
-    ensure(list_is_empty(&s->pins));
+    ensure(list_is_empty(&s->holds));
     ensure(s->txn_main == 0);
     ensure(s->unattached_hashes == 0);
     keyindex_deinit(&s->index);
@@ -70,23 +70,23 @@ const struct mvcc_counts *mvcc_counts(const struct mvcc_store *s)
     return &s->counts;
 }
 
-void mvcc_pin_add(struct mvcc_store *s, struct mvcc_pin *pin, int64_t rev)
+void mvcc_hold_add(struct mvcc_store *s, struct mvcc_hold *hold, int64_t rev)
 {
     assert_thread(THREAD_MAIN);
     ensure(rev <= store_read_rev(s));
-    pin->rev = rev;
-    list_push_back(&s->pins, &pin->node);
+    hold->rev = rev;
+    list_push_back(&s->holds, &hold->node);
 }
 
-void mvcc_pin_remove(struct mvcc_pin *pin)
+void mvcc_hold_remove(struct mvcc_hold *hold)
 {
     assert_thread(THREAD_MAIN);
-    list_remove(&pin->node);
+    list_remove(&hold->node);
 }
 
-bool mvcc_is_pinned(const struct mvcc_store *s)
+bool mvcc_has_holds(const struct mvcc_store *s)
 {
-    return !list_is_empty(&s->pins);
+    return !list_is_empty(&s->holds);
 }
 
 /* ---- restore ---- */
@@ -112,7 +112,7 @@ static void leases_attach(struct mvcc_store *s)
 static void restore_begin(struct mvcc_store *s)
 {
     assert_thread(THREAD_MAIN);
-    ensure(list_is_empty(&s->pins));
+    ensure(list_is_empty(&s->holds));
     ensure(s->txn_main == 0);
     ensure(s->unattached_hashes == 0);
     keyindex_deinit(&s->index);

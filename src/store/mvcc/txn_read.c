@@ -18,7 +18,7 @@ struct mvcc_txn_read {
     struct buf *response;
     size_t response_at; /* length of `response` at begin */
     struct mvcc_values *values;
-    struct mvcc_pin pin;
+    struct mvcc_hold hold;
     int64_t rev;
     int64_t compact_rev; /* at begin */
 
@@ -52,7 +52,7 @@ struct mvcc_txn_read *mvcc_txn_read_begin(struct mvcc_store *s, const struct wir
     t->values = mvcc_values_create(s);
     t->rev = s->current_rev;
     t->compact_rev = s->compact_rev;
-    mvcc_pin_add(s, &t->pin, t->rev);
+    mvcc_hold_add(s, &t->hold, t->rev);
     return t;
 }
 
@@ -66,7 +66,7 @@ void mvcc_txn_read_end(struct mvcc_txn_read *t)
             mvcc_plan_end(&t->plans[i]);
         }
     }
-    mvcc_pin_remove(&t->pin);
+    mvcc_hold_remove(&t->hold);
     mvcc_values_destroy(t->values);
     buf_deinit(&t->cursor);
     mem_free(t->plans);

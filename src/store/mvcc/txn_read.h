@@ -3,7 +3,7 @@
  * Executes a read-only Txn in bounded steps.
  *
  * A hundred ranges or compares over 100,000 keys each take seconds. Blocking the main thread that
- * long would cost a leader its leadership. The Txn therefore pins the revision at which it begins
+ * long would cost a leader its leadership. The Txn therefore holds the revision at which it begins
  * and works in steps: first the compares, then the plans of the chosen branch, then the response.
  * The result equals that of mvcc_apply_txn at that revision.
  *
@@ -35,7 +35,7 @@ struct mvcc_plan *mvcc_txn_read_sort(const struct mvcc_txn_read *t);
 struct mvcc_values *mvcc_txn_read_values(const struct mvcc_txn_read *t);
 /* Returns the revision for the response header. */
 int64_t mvcc_txn_read_rev(const struct mvcc_txn_read *t);
-/* Releases the pin and frees `t`, which may be NULL. */
+/* Releases the hold and frees `t`, which may be NULL. */
 void mvcc_txn_read_end(struct mvcc_txn_read *t);
 
 #endif

@@ -3,10 +3,10 @@
  * Value sets: the records that one request needs, kept in memory.
  *
  * A write must not hit an uncached page halfway through, and a worker may evict a cached page at
- * any time. The prefetch therefore adds cached records to a hash set: the first MVCC_PINNED_MAX by
- * pinning their page, the rest as copies. Uncached records are listed, read by a fetch and added as
- * copies. If a round ends with ERR_COLD, its pins are released, because write buffer contents do
- * not outlive the loop iteration. Copies stay.
+ * any time. The prefetch therefore adds cached records to a hash set: the first MVCC_BORROWED_MAX
+ * by borrowing them from their page, the rest as copies. Uncached records are listed, read by a
+ * fetch and added as copies. If a round ends with ERR_COLD, the borrowed ones are released, because
+ * write buffer contents do not outlive the loop iteration. Copies stay.
  *
  * Invariant I1: a hash slot is 0 or an entry's index plus 1.
  * Thread: main; mvcc_fetch_run on the worker pool.
@@ -16,14 +16,14 @@
 #include "base/thread_role.h"
 #include "mvcc/internal.h"
 
-enum { MVCC_PINNED_MAX = 64, SLOTS_MIN = 16 };
+enum { MVCC_BORROWED_MAX = 64, SLOTS_MIN = 16 };
 
 struct entry {
     int64_t main;
     int64_t sub;
     struct slice bytes;
-    struct backend_record record; /* valid if is_pinned */
-    bool is_pinned;
+    struct backend_record record; /* valid if is_borrowed */
+    bool is_borrowed;
 };
 
 struct mvcc_values {
@@ -34,7 +34,7 @@ struct mvcc_values {
     size_t len;
     size_t cap;
     size_t slots_cap; /* power of two */
-    size_t pinned_count;
+    size_t borrowed_count;
     struct backend_rev *missing;
     size_t missing_len;
     size_t missing_cap;
@@ -48,20 +48,20 @@ struct mvcc_values *mvcc_values_create(struct mvcc_store *s)
     return v;
 }
 
-static void pins_release(struct mvcc_values *v)
+static void borrowed_release(struct mvcc_values *v)
 {
-    for (size_t i = 0; v->pinned_count > 0 && i < v->len; i++) {
-        if (v->entries[i].is_pinned) {
+    for (size_t i = 0; v->borrowed_count > 0 && i < v->len; i++) {
+        if (v->entries[i].is_borrowed) {
             backend_record_release(&v->entries[i].record);
-            v->pinned_count--;
+            v->borrowed_count--;
         }
     }
 }
 
 void mvcc_values_clear(struct mvcc_values *v)
 {
-    pins_release(v);
-    ensure(v->pinned_count == 0);
+    borrowed_release(v);
+    ensure(v->borrowed_count == 0);
     if (v->len > 0) {
         memset(v->slots, 0, v->slots_cap * sizeof(*v->slots));
     }
@@ -75,8 +75,8 @@ void mvcc_values_destroy(struct mvcc_values *v)
     if (v == NULL) {
         return;
     }
-    pins_release(v);
-    ensure(v->pinned_count == 0);
+    borrowed_release(v);
+    ensure(v->borrowed_count == 0);
     arena_deinit(&v->bytes);
     mem_free(v->entries);
     mem_free(v->slots);
@@ -164,30 +164,30 @@ void mvcc_values_add(struct mvcc_values *v, struct backend_rev rev, struct slice
 
 /* ---- prefetch ---- */
 
-/* Removes the pinned entries, which are valid for one loop iteration only. */
-static void pinned_entries_remove(struct mvcc_values *v)
+/* Removes the borrowed entries, which are valid for one loop iteration only. */
+static void borrowed_entries_remove(struct mvcc_values *v)
 {
-    if (v->pinned_count == 0) {
+    if (v->borrowed_count == 0) {
         return;
     }
     size_t kept = 0;
     for (size_t i = 0; i < v->len; i++) {
-        if (v->entries[i].is_pinned) {
+        if (v->entries[i].is_borrowed) {
             backend_record_release(&v->entries[i].record);
         } else {
             v->entries[kept++] = v->entries[i];
         }
     }
-    ensure(v->len - kept == v->pinned_count);
+    ensure(v->len - kept == v->borrowed_count);
     v->len = kept;
-    v->pinned_count = 0;
+    v->borrowed_count = 0;
     slots_rebuild(v, v->slots_cap);
 }
 
 void values_begin(struct mvcc_values *v)
 {
-    pinned_entries_remove(v);
-    ensure(v->pinned_count == 0);
+    borrowed_entries_remove(v);
+    ensure(v->borrowed_count == 0);
     v->missing_len = 0;
 }
 
@@ -215,11 +215,11 @@ int values_prefetch(struct mvcc_values *v, int64_t main, int64_t sub)
         return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
     }
     struct entry *e = entry_add(v, main, sub);
-    if (v->pinned_count < MVCC_PINNED_MAX) {
+    if (v->borrowed_count < MVCC_BORROWED_MAX) {
         e->bytes = record.value;
         e->record = record;
-        e->is_pinned = true;
-        v->pinned_count++;
+        e->is_borrowed = true;
+        v->borrowed_count++;
     } else {
         entry_copy(v, e, record.value);
         backend_record_release(&record);
@@ -229,11 +229,11 @@ int values_prefetch(struct mvcc_values *v, int64_t main, int64_t sub)
 
 int values_end(struct mvcc_values *v)
 {
-    ensure(v->pinned_count <= MVCC_PINNED_MAX);
+    ensure(v->borrowed_count <= MVCC_BORROWED_MAX);
     if (v->missing_len == 0) {
         return 0;
     }
-    pinned_entries_remove(v);
+    borrowed_entries_remove(v);
     return ERR_COLD;
 }
 

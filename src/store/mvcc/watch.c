@@ -40,7 +40,7 @@ void watchable_destroy(struct watchable_store *ws)
     ensure(ws->index.count == 0);
     ensure(!ws->is_job_running);
     if (ws->job.view != NULL) {
-        backend_view_unpin(ws->job.view);
+        backend_view_release(ws->job.view);
     }
     for (int c = 0; c < WATCH_CLASSES; c++) {
         LIST_FOREACH (&ws->demoted[c], n) { /* their watcher lists are empty */
@@ -71,7 +71,7 @@ void watchable_attach(struct watchable_store *ws, struct mvcc_store *store)
         ws->has_chunk = false;
         ws->is_job_wanted = false;
         if (ws->job.view != NULL) {
-            backend_view_unpin(ws->job.view);
+            backend_view_release(ws->job.view);
             ws->job.view = NULL;
         }
     }

@@ -151,7 +151,7 @@ static void job_request(struct watchable_store *ws, enum watch_job_kind kind)
     ensure(ws->job.view == NULL);
     ws->job = (struct watch_job){
         .kind = kind,
-        .view = backend_view_pin(ws->store->opts.backend),
+        .view = backend_view_acquire(ws->store->opts.backend),
         .chunk = &ws->chunk,
         .generation = ws->generation,
         .blocks_min_events = ws->blocks_min_events,
@@ -180,7 +180,7 @@ void watchable_job_done(struct watchable_store *ws, struct watch_job *j)
     ensure(ws->is_job_running);
     ensure(j == &ws->job);
     assert_thread(THREAD_MAIN);
-    backend_view_unpin(j->view);
+    backend_view_release(j->view);
     j->view = NULL;
     ws->is_job_running = false;
     ws->has_chunk = j->err == 0 && j->generation == ws->generation;

@@ -215,7 +215,7 @@ static void expect_row(struct fixture *f, unsigned bucket, const char *key, cons
         assert_int_equal(backend_batch_finish(f->b, batch, backend_batch_commit(batch)), 0);
     }
     struct backend_record r;
-    struct backend_view *v = backend_view_pin(f->b);
+    struct backend_view *v = backend_view_acquire(f->b);
     int err = backend_view_get(v, bucket, slice_cstr(key), &r);
     if (want == NULL) {
         assert_int_equal(err, ERR_NOT_FOUND);
@@ -226,7 +226,7 @@ static void expect_row(struct fixture *f, unsigned bucket, const char *key, cons
         }
         backend_record_release(&r);
     }
-    backend_view_unpin(v);
+    backend_view_release(v);
 }
 
 static void expect_get(struct fixture *f, const char *key, const char *want)

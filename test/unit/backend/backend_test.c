@@ -95,9 +95,9 @@ static void expect(struct fixture *f, int64_t main, const char *text)
     struct backend_record r;
     int err = backend_record_get(f->b, rev(main), &r);
     if (err == ERR_COLD) {
-        struct backend_view *v = backend_view_pin(f->b);
+        struct backend_view *v = backend_view_acquire(f->b);
         err = backend_view_record_get(v, rev(main), &r);
-        backend_view_unpin(v);
+        backend_view_release(v);
     }
     if (text == NULL) {
         assert_int_equal(err, ERR_NOT_FOUND);
@@ -231,7 +231,7 @@ static void view_is_a_stable_snapshot(void **state)
     backend_seal(f->b, 1, 1, 1);
     assert_int_equal(commit(f, 1, 1), 0);
     assert_false(backend_has_readers(f->b));
-    struct backend_view *v = backend_view_pin(f->b);
+    struct backend_view *v = backend_view_acquire(f->b);
     assert_true(backend_has_readers(f->b)); /* even for the newest view */
     for (int64_t i = 3; i < 40; i++) {
         record(f, i, "later");
@@ -245,7 +245,7 @@ static void view_is_a_stable_snapshot(void **state)
     backend_record_release(&r);
     assert_int_equal(backend_view_record_get(v, rev(5), &r), ERR_NOT_FOUND);
     assert_true(backend_has_readers(f->b));
-    backend_view_unpin(v);
+    backend_view_release(v);
     expect(f, 2, NULL);
     assert_int_equal(backend_open_views(f->b), 1);
     assert_false(backend_has_readers(f->b));
@@ -261,7 +261,7 @@ static void put_and_delete_in_other_buckets(void **state)
     backend_delete(f->b, 1, SLICE_LIT("gone"));
     backend_seal(f->b, 1, 1, 1);
     assert_int_equal(commit(f, 1, 1), 0);
-    struct backend_view *v = backend_view_pin(f->b);
+    struct backend_view *v = backend_view_acquire(f->b);
     assert_int_equal(backend_view_get(v, 1, SLICE_LIT("k"), &r), 0);
     assert_true(slice_equal_cstr(r.value, "v2"));
     backend_record_release(&r);
@@ -269,7 +269,7 @@ static void put_and_delete_in_other_buckets(void **state)
     assert_int_equal(backend_view_get(v, 1, SLICE_LIT("index"), &r), 0);
     assert_true(slice_equal_cstr(r.value, "1"));
     backend_record_release(&r);
-    backend_view_unpin(v);
+    backend_view_release(v);
 }
 
 static void write_buffer_fills_by_op_count(void **state)
@@ -439,26 +439,26 @@ static void fill_and_corrupt_a_leaf(struct fixture *f, struct bolt_missing_page 
     for (int i = 0; i < 3; i++) {
         backend_shrink_cache(f->b); /* recently used pages survive two shrinks */
     }
-    struct backend_view *v = backend_view_pin(f->b);
+    struct backend_view *v = backend_view_acquire(f->b);
     bolt_scrub_init(&s);
     while (bolt_scrub_step(backend_view_tx(v), &s, PAGE) != ERR_END) {
     }
     bolt_scrub_deinit(&s);
     size_t found = bolt_missing_pages_find(backend_view_tx(v), out, 1);
-    backend_view_unpin(v);
+    backend_view_release(v);
     assert_int_equal(found, 1);
 }
 
 static bool has_finished_key(struct fixture *f, const char *bucket_name)
 {
-    struct backend_view *v = backend_view_pin(f->b);
+    struct backend_view *v = backend_view_acquire(f->b);
     struct bolt_bucket *bucket;
     struct bolt_value value = {0};
     assert_int_equal(
         bolt_bucket_open(backend_view_tx(v), NULL, 0, slice_cstr(bucket_name), &bucket), 0);
     int err = bolt_bucket_get(bucket, 0, SLICE_LIT("finished"), &value);
     bolt_value_release(&value);
-    backend_view_unpin(v);
+    backend_view_release(v);
     return err == 0;
 }
 

@@ -30,7 +30,7 @@ struct change {
     uint64_t index;
 };
 
-struct pinned {
+struct open_view {
     struct backend_view *view;
     size_t count; /* number of changes visible in it */
 };
@@ -53,7 +53,7 @@ struct fixture {
     struct backend_batch *batch;
     bool is_written;
     uint64_t moved; /* bytes relocated */
-    struct pinned views[VIEWS];
+    struct open_view views[VIEWS];
 };
 
 static void on_batch(void *arg, struct backend_batch *batch, uint64_t index, uint64_t term)
@@ -219,9 +219,9 @@ static void expect_view(struct fixture *w, struct backend_view *v, size_t count)
 
 static void expect_newest(struct fixture *w)
 {
-    struct backend_view *v = backend_view_pin(w->b);
+    struct backend_view *v = backend_view_acquire(w->b);
     expect_view(w, v, w->in_file);
-    backend_view_unpin(v);
+    backend_view_release(v);
 }
 
 /* Uncommitted records must be readable from the write buffer. */
@@ -284,7 +284,7 @@ static void views_unpin(struct fixture *w)
 {
     for (size_t i = 0; i < VIEWS; i++) {
         if (w->views[i].view != NULL) {
-            backend_view_unpin(w->views[i].view);
+            backend_view_release(w->views[i].view);
             w->views[i].view = NULL;
         }
     }
@@ -292,13 +292,13 @@ static void views_unpin(struct fixture *w)
 
 static void view_toggle(struct fixture *w)
 {
-    struct pinned *p = &w->views[prng_below(&w->prng, VIEWS)];
+    struct open_view *p = &w->views[prng_below(&w->prng, VIEWS)];
     if (p->view == NULL) {
-        *p = (struct pinned){backend_view_pin(w->b), w->in_file};
+        *p = (struct open_view){backend_view_acquire(w->b), w->in_file};
         return;
     }
     expect_view(w, p->view, p->count);
-    backend_view_unpin(p->view);
+    backend_view_release(p->view);
     p->view = NULL;
 }
 

@@ -143,9 +143,9 @@ static void expect_remaining(struct fixture *f, struct backend_view *v, int64_t 
 
 static void expect_newest(struct fixture *f, int64_t from, int64_t count)
 {
-    struct backend_view *v = backend_view_pin(f->b);
+    struct backend_view *v = backend_view_acquire(f->b);
     expect_remaining(f, v, from, count);
-    backend_view_unpin(v);
+    backend_view_release(v);
 }
 
 static uint64_t file_bytes(struct fixture *f)
@@ -299,14 +299,14 @@ static void reader_keeps_its_snapshot(void **state)
     unsigned commits;
     fill(f, 1, RECORDS);
     remove_most(f, 1, RECORDS);
-    struct backend_view *v = backend_view_pin(f->b);
+    struct backend_view *v = backend_view_acquire(f->b);
     uint64_t size = bolt_tx_size_bytes(backend_view_tx(v));
     fill(f, RECORDS + 1, 100);
     assert_int_equal(defragment(f, &commits), 0);
     assert_true(backend_defrag_stats(f->b)->held_bytes > 0);
     assert_true(file_bytes(f) >= size); /* the reader may copy the whole file */
     expect_remaining(f, v, 1, RECORDS);
-    backend_view_unpin(v);
+    backend_view_release(v);
     commit(f);
     commit(f);
     assert_int_equal(defragment(f, &commits), 0);
@@ -333,11 +333,11 @@ static void read_error_ends_only_the_defrag(void **state)
 static uint64_t scrub(struct fixture *f)
 {
     struct bolt_scrub s;
-    struct backend_view *v = backend_view_pin(f->b);
+    struct backend_view *v = backend_view_acquire(f->b);
     bolt_scrub_init(&s);
     assert_int_equal(bolt_scrub_step(backend_view_tx(v), &s, UINT64_MAX), ERR_END);
     bolt_scrub_deinit(&s);
-    backend_view_unpin(v);
+    backend_view_release(v);
     return backend_corruption(f->b).detected;
 }
 
@@ -347,7 +347,7 @@ static void repair_leaves(struct fixture *f, int64_t last)
     enum { LEAF_RECORDS_MAX = 16 };
     static uint8_t keys[LEAF_RECORDS_MAX][BACKEND_TOMBSTONE_BYTES],
         values[LEAF_RECORDS_MAX][RECORD_BYTES];
-    struct backend_view *v = backend_view_pin(f->b);
+    struct backend_view *v = backend_view_acquire(f->b);
     struct bolt_missing_page l;
     while (bolt_missing_pages_find(backend_view_tx(v), &l, 1) == 1) {
         struct bolt_item items[LEAF_RECORDS_MAX];
@@ -364,7 +364,7 @@ static void repair_leaves(struct fixture *f, int64_t last)
         assert_int_equal(backend_page_repair(f->b, &l, items, n), 0);
         bolt_missing_page_deinit(&l);
     }
-    backend_view_unpin(v);
+    backend_view_release(v);
 }
 
 /* Bits flip while the backend is open. The corruption is detected, never served, and repaired on
@@ -385,14 +385,14 @@ static void bit_flips_are_repaired(void **state)
     assert_true(f->moves > 0);
     assert_int_equal(backend_corruption(f->b).repairable, 0);
     assert_int_equal(scrub(f), found);
-    struct backend_view *v = backend_view_pin(f->b);
+    struct backend_view *v = backend_view_acquire(f->b);
     for (int64_t i = 1; i <= RECORDS / 4; i++) {
         struct backend_record r;
         assert_int_equal(backend_view_record_get(v, rev(i), &r), 0);
         assert_int_equal(r.value.data[i % RECORD_BYTES], (uint8_t)i);
         backend_record_release(&r);
     }
-    backend_view_unpin(v);
+    backend_view_release(v);
     f->moves = 0;
     idle(f, MINUTE_MS);
     assert_int_equal(f->moves, 0);

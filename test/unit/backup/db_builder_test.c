@@ -230,7 +230,7 @@ static int64_t view_rev(struct world *w)
 
 static void upload_base(struct world *w)
 {
-    struct backend_view *view = backend_view_pin(w->backend);
+    struct backend_view *view = backend_view_acquire(w->backend);
     struct backup_base_writer m = {.header.to = view_rev(w)};
     struct rcbuf *piece;
     m.name = (struct backup_base){
@@ -242,7 +242,7 @@ static void upload_base(struct world *w)
         o->bytes = piece;
     }
     backup_base_writer_end(&m);
-    backend_view_unpin(view);
+    backend_view_release(view);
     w->uploaded = w->needs_base ? m.name.revision : w->uploaded;
     w->needs_base = false;
 }
@@ -258,7 +258,7 @@ static void segment_make(struct world *w, struct backup_segment_writer *m)
 
 static void upload_segment(struct world *w)
 {
-    struct backup_segment_writer m = {.view = backend_view_pin(w->backend), .now_s = w->now_s};
+    struct backup_segment_writer m = {.view = backend_view_acquire(w->backend), .now_s = w->now_s};
     m.newest = view_rev(w);
     m.header.from = w->uploaded;
     m.hashes = w->sent;
@@ -270,7 +270,7 @@ static void upload_segment(struct world *w)
         w->sent = m.hashes;
         w->uploaded = m.name.to;
     }
-    backend_view_unpin(m.view);
+    backend_view_release(m.view);
 }
 
 /* ---- building ---- */
@@ -576,7 +576,7 @@ static void newer_users_win_with_two_uploaders(void **state)
     backend_seal(w->backend, ++w->index, 1, 0);
     commit(w);
     upload_base(w);
-    struct backup_segment_writer late = {.view = backend_view_pin(w->backend)};
+    struct backup_segment_writer late = {.view = backend_view_acquire(w->backend)};
     late.newest = late.header.from = w->uploaded;
     schema_put_user(w->backend, SLICE_LIT("ann"), SLICE_LIT("new"));
     backend_seal(w->backend, ++w->index, 1, 0);
@@ -585,7 +585,7 @@ static void newer_users_win_with_two_uploaders(void **state)
     upload_segment(w);
     late.now_s = w->now_s + 1;
     segment_make(w, &late);
-    backend_view_unpin(late.view);
+    backend_view_release(late.view);
     list_all(w, &l);
     assert_int_equal(backup_plan_make(&l, latest, &p, &error), 0);
     assert_int_equal(p.part_count, 2);

@@ -597,13 +597,13 @@ static void bits_flip(struct world *w)
 static void scrub_all(struct world *w)
 {
     struct bolt_scrub scrub;
-    struct backend_view *view = backend_view_pin(core_backend(driver_core(w->m.driver)));
+    struct backend_view *view = backend_view_acquire(core_backend(driver_core(w->m.driver)));
     unsigned before = thread_role_set(THREAD_WORKER);
     bolt_scrub_init(&scrub);
     assert_int_equal(bolt_scrub_step(backend_view_tx(view), &scrub, UINT64_MAX), ERR_END);
     bolt_scrub_deinit(&scrub);
     (void)thread_role_set(before);
-    backend_view_unpin(view);
+    backend_view_release(view);
 }
 
 /* The previous base backup may contain the corruption. */

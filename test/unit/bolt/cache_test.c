@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the page cache. Pages pinned by a large transaction must not cause a full CLOCK sweep
- * per insertion, and the cache must return to its previous size afterwards.
+ * Tests of the page cache. Pages referenced by a large transaction must not cause a full CLOCK
+ * sweep per insertion, and the cache must return to its previous size afterwards.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -12,7 +12,7 @@
 
 #include "bolt/cache.h"
 
-enum { PAGE_BYTES = 4096, PINNED = 4096, MORE = 4096, BATCH = 1000 };
+enum { PAGE_BYTES = 4096, REFERENCED = 4096, MORE = 4096, BATCH = 1000 };
 
 static struct bolt_frame *insert_for(struct cache *c, uint64_t id, enum cache_use use)
 {
@@ -26,25 +26,25 @@ static struct bolt_frame *insert(struct cache *c, uint64_t id)
     return insert_for(c, id, CACHE_CHEAP_READ);
 }
 
-static void test_pinned_pages_may_exceed_the_bound(void **state)
+static void test_referenced_pages_may_exceed_the_bound(void **state)
 {
     (void)state;
-    static struct bolt_frame *pinned[PINNED];
+    static struct bolt_frame *referenced[REFERENCED];
     struct cache c;
     size_t limit;
     cache_init(&c, CACHE_INITIAL_LIMIT_BYTES);
     limit = c.steps;
-    for (uint64_t i = 0; i < PINNED; i++) {
-        pinned[i] = insert(&c, i + 1);
+    for (uint64_t i = 0; i < REFERENCED; i++) {
+        referenced[i] = insert(&c, i + 1);
     }
     cache_check(&c);
-    assert_true(c.bytes > c.limit); /* no pinned page was evicted */
+    assert_true(c.bytes > c.limit); /* no referenced page was evicted */
     assert_true(c.steps < limit / 8);
-    for (size_t i = 0; i < PINNED; i++) {
-        frame_unpin(pinned[i]);
+    for (size_t i = 0; i < REFERENCED; i++) {
+        frame_unref(referenced[i]);
     }
     for (uint64_t i = 0; i < MORE; i++) {
-        frame_unpin(insert(&c, PINNED + i + 1));
+        frame_unref(insert(&c, REFERENCED + i + 1));
     }
     cache_check(&c);
     assert_true(c.bytes <= c.limit);
@@ -56,15 +56,15 @@ static void test_temporary_growth_is_released(void **state)
 {
     (void)state;
     struct cache c;
-    cache_init(&c, (size_t)PINNED * PAGE_BYTES);
+    cache_init(&c, (size_t)REFERENCED * PAGE_BYTES);
     for (uint64_t i = 0; i < BATCH; i++) {
-        frame_unpin(insert(&c, i + 1));
+        frame_unref(insert(&c, i + 1));
     }
     size_t before = c.limit;
     for (uint64_t i = 0; i < BATCH; i++) {
-        frame_unpin(insert_for(&c, PINNED + i, CACHE_TEMPORARY));
+        frame_unref(insert_for(&c, REFERENCED + i, CACHE_TEMPORARY));
     }
-    assert_non_null(cache_lookup_locked(&c, PINNED)); /* requested again soon */
+    assert_non_null(cache_lookup_locked(&c, REFERENCED)); /* requested again soon */
     assert_true(c.limit > before && c.temporary_bytes == c.limit - before);
     cache_release_temporary(&c);
     cache_check(&c);
@@ -76,15 +76,15 @@ static void test_temporary_growth_is_released(void **state)
 
 static bool is_cached(struct cache *c, uint64_t id)
 {
-    struct bolt_frame *f = cache_pin(c, id);
-    frame_unpin(f);
+    struct bolt_frame *f = cache_get(c, id);
+    frame_unref(f);
     return f != NULL;
 }
 
 static void flood_cache(struct cache *c, uint64_t from)
 {
     for (uint64_t i = 0; i < MORE; i++) {
-        frame_unpin(insert(c, from + i));
+        frame_unref(insert(c, from + i));
     }
     cache_check(c);
     assert_true(c->bytes + c->resident_bytes <= c->budget);
@@ -98,7 +98,7 @@ static void test_held_pages_stay_until_released(void **state)
     for (uint64_t id = 1; id <= BATCH; id++) { /* scanned pages fit at first, later not */
         struct bolt_frame *f = insert_for(&c, id, CACHE_SCAN);
         cache_set_resident(&c, f);
-        frame_unpin(f);
+        frame_unref(f);
         if (id == 10) {
             flood_cache(&c, BATCH + 1);
         }
@@ -121,12 +121,12 @@ static void test_scan_evicts_nothing(void **state)
     for (uint64_t id = 1; id <= 10; id++) {
         struct bolt_frame *f = insert(&c, id);
         cache_set_resident(&c, f);
-        frame_unpin(f);
+        frame_unref(f);
     }
     flood_cache(&c, BATCH);
     size_t frames = c.frames.len;
     for (uint64_t i = 0; i < MORE; i++) {
-        frame_unpin(insert_for(&c, BATCH + MORE + i, CACHE_SCAN));
+        frame_unref(insert_for(&c, BATCH + MORE + i, CACHE_SCAN));
         assert_null(cache_lookup_locked(&c, BATCH + MORE + i));
     }
     assert_int_equal(c.frames.len, frames);
@@ -136,7 +136,7 @@ static void test_scan_evicts_nothing(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_pinned_pages_may_exceed_the_bound),
+        cmocka_unit_test(test_referenced_pages_may_exceed_the_bound),
         cmocka_unit_test(test_temporary_growth_is_released),
         cmocka_unit_test(test_held_pages_stay_until_released),
         cmocka_unit_test(test_scan_evicts_nothing),

@@ -172,7 +172,7 @@ static void random_txs_match_model(void **state)
     }
 }
 
-/* An old reader does not pin pages that were both allocated and freed after it began. */
+/* An old reader does not keep pages that were both allocated and freed after it began. */
 static void pages_unseen_by_readers_are_reused(void **state)
 {
     (void)state;
@@ -220,8 +220,8 @@ static uint64_t rewrite(struct freelist *fl, const struct readers *open, uint64_
     return id;
 }
 
-/* An old reader pins neither pages that were allocated and freed during its lifetime nor pages that
- * were free when it began. Tracking this must not use a growing amount of memory. */
+/* An old reader keeps neither pages that were allocated and freed during its lifetime nor pages
+ * that were free when it began. Tracking this must not use a growing amount of memory. */
 static void old_reader_pins_only_its_pages(void **state)
 {
     (void)state;
@@ -254,7 +254,7 @@ static void old_reader_pins_only_its_pages(void **state)
     readers_deinit(&open);
 }
 
-/* Pages that a closed reader had pinned are released in batches, even while a newer reader is
+/* Pages that a closed reader had kept are released in batches, even while a newer reader is
  * open. */
 static void release_is_incremental(void **state)
 {

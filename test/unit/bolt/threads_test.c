@@ -128,7 +128,7 @@ static void readers_see_consistent_snapshots(void **state)
     fixture_check_clean(s.db);
     struct bolt_stats n;
     bolt_db_stats(s.db, &n);
-    /* The long-lived reader did not pin the pages that were allocated and freed after it began. */
+    /* The long-lived reader did not keep the pages that were allocated and freed after it began. */
     assert_true(n.hwm < 400);
     bolt_db_close(s.db);
     (void)unlink(path);

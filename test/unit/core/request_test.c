@@ -538,7 +538,7 @@ static void stop_waits_for_jobs_and_completes_all_requests(void **state)
     for (size_t i = 0; i < ARRAY_LEN(all); i++) {
         assert_int_equal(all[i]->replies, 1);
         if (all[i] == &view && view.req.err == 0) {
-            backend_view_unpin(view.as.view.view);
+            backend_view_release(view.as.view.view);
         }
     }
     assert_int_equal(mf_stop(&m), 0);

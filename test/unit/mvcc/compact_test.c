@@ -263,23 +263,23 @@ static void test_pins_delay_removal(void **state)
     for (int i = 0; i < 10; i++) {
         assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
     }
-    struct mvcc_pin old;
-    struct mvcc_pin exact;
-    struct mvcc_pin newer;
-    mvcc_pin_add(w.store, &old, 5);
-    mvcc_pin_add(w.store, &exact, 6);
-    mvcc_pin_add(w.store, &newer, 9);
+    struct mvcc_hold old;
+    struct mvcc_hold exact;
+    struct mvcc_hold newer;
+    mvcc_hold_add(w.store, &old, 5);
+    mvcc_hold_add(w.store, &exact, 6);
+    mvcc_hold_add(w.store, &newer, 9);
     assert_int_equal(mvcc_compact(w.store, 6), 0);
     assert_int_equal(mvcc_compact_state(w.store), MVCC_COMPACT_HASH);
     mvcc_compact_hash_skip(w.store);
     assert_int_equal(mvcc_compact_state(w.store), MVCC_COMPACT_BLOCKED);
     assert_int_equal(mvcc_compact_step(w.store, 100, NULL), 0);
-    mvcc_pin_remove(&old);
+    mvcc_hold_remove(&old);
     assert_int_equal(mvcc_compact_state(w.store), MVCC_COMPACT_RUN);
     assert_int_equal(mvcc_compact_step(w.store, 100, NULL), 4);
     assert_int_equal(mvcc_compact_state(w.store), MVCC_COMPACT_IDLE);
-    mvcc_pin_remove(&exact);
-    mvcc_pin_remove(&newer);
+    mvcc_hold_remove(&exact);
+    mvcc_hold_remove(&newer);
     world_deinit(&w);
 }
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of range plans: random requests compared with a naive evaluation, response sizes, revision
- * pins, RangeStream and lazy loading.
+ * holds, RangeStream and lazy loading.
  */
 #include "store_model.h"
 

@@ -20,12 +20,12 @@ static void on_event(void *arg, const struct mvcc_event *e)
     assert_int_equal(kv.version, e->version);
     assert_int_equal(kv.create_revision, e->create_rev);
     if (e->prev_rev.main != 0) {
-        struct backend_view *v = backend_view_pin(w->backend);
+        struct backend_view *v = backend_view_acquire(w->backend);
         struct backend_record r;
         assert_int_equal(backend_view_record_get(v, e->prev_rev, &r), 0);
         assert_int_equal(r.value.len, e->prev_len);
         backend_record_release(&r);
-        backend_view_unpin(v);
+        backend_view_release(v);
     }
 }
 
@@ -140,9 +140,9 @@ static void fetch_into(struct world *w, struct mvcc_values *values)
     assert_true(mvcc_values_missing_count(values) > 0);
     w->fetches++;
     struct mvcc_fetch *f = mvcc_fetch_create(values);
-    struct backend_view *v = backend_view_pin(w->backend);
+    struct backend_view *v = backend_view_acquire(w->backend);
     assert_int_equal(mvcc_fetch_run(f, v), 0);
-    backend_view_unpin(v);
+    backend_view_release(v);
     mvcc_fetch_finish(f, values);
 }
 
@@ -469,9 +469,9 @@ static void slice_append(struct world *w, struct mvcc_plan *plan, struct buf *ou
 {
     struct mvcc_fragment *slice;
     assert_int_equal(mvcc_plan_fragment(plan, 1 + prng_below(&w->prng, 300), &slice), 0);
-    struct backend_view *v = backend_view_pin(w->backend);
+    struct backend_view *v = backend_view_acquire(w->backend);
     assert_int_equal(mvcc_fragment_read(slice, v), 0);
-    backend_view_unpin(v);
+    backend_view_release(v);
     buf_append_slice(out, mvcc_fragment_bytes(slice));
     mvcc_fragment_destroy(slice);
 }

@@ -361,7 +361,7 @@ static int plan_read(struct test_node *n, struct mvcc_plan *plan, struct buf *ou
         out->len = sink.len;
         if (err == ERR_COLD) {
             struct mvcc_fragment *slice = NULL;
-            struct backend_view *v = backend_view_pin(core_backend(node_core(n)));
+            struct backend_view *v = backend_view_acquire(core_backend(node_core(n)));
             assert_int_equal(mvcc_plan_fragment(plan, PIECE_BYTES, &slice), 0);
             err = mvcc_fragment_read(slice, v);
             if (err == 0) {
@@ -369,7 +369,7 @@ static int plan_read(struct test_node *n, struct mvcc_plan *plan, struct buf *ou
                 err = ERR_AGAIN;
             }
             mvcc_fragment_destroy(slice);
-            backend_view_unpin(v);
+            backend_view_release(v);
         }
     }
     return err;
@@ -427,12 +427,12 @@ void node_evict(struct test_node *n)
 
 void node_scrub(struct test_node *n)
 {
-    struct backend_view *v = backend_view_pin(core_backend(node_core(n)));
+    struct backend_view *v = backend_view_acquire(core_backend(node_core(n)));
     struct bolt_scrub s;
     bolt_scrub_init(&s);
     (void)!bolt_scrub_step(backend_view_tx(v), &s, UINT64_MAX);
     bolt_scrub_deinit(&s);
-    backend_view_unpin(v);
+    backend_view_release(v);
 }
 
 void node_file_read(struct test_node *n, const char *path, struct buf *out)

@@ -91,13 +91,13 @@ static int extent_add(void *arg, const struct bolt_frame *f)
 /* The meta pages, and all pages of the newest state. */
 static void extents_find(struct soak *s)
 {
-    struct backend_view *v = backend_view_pin(core_backend(node_core(s->victim)));
+    struct backend_view *v = backend_view_acquire(core_backend(node_core(s->victim)));
     struct bolt_tx *tx = backend_view_tx(v);
     const struct walk walk = {.tx = tx, .on_extent = extent_add, .arg = s};
     s->extents[0] = (struct extent){0, 2 * CLUSTER_PAGE};
     s->extent_count = 1;
     assert_int_equal(walk_tree(&walk, bucket_root(&tx->root)), 0);
-    backend_view_unpin(v);
+    backend_view_release(v);
 }
 
 /* Picks a random extent. Half of the time it takes the largest of 12, so that large values are hit

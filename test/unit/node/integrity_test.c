@@ -452,10 +452,10 @@ static void the_hash_of_a_compaction_is_rate_limited(void **state)
     struct cluster *c = compacting();
     struct test_node *n = &c->nodes[0];
     struct mvcc_hash_value want, cached[MVCC_HASHES_MAX];
-    struct backend_view *view = backend_view_pin(core_backend(node_core(n)));
+    struct backend_view *view = backend_view_acquire(core_backend(node_core(n)));
     int64_t newest;
     assert_int_equal(mvcc_hash_file(backend_view_tx(view), c->rev, -1, &want, &newest), 0);
-    backend_view_unpin(view);
+    backend_view_release(view);
     for (unsigned second = 0; second < 14; second++) {
         cluster_write(c, second, 1 << 20); /* newer records must not prolong the scan */
         assert_true(is_hashing(n) || second > 8);

@@ -576,7 +576,7 @@ enum { LONG_KEYS = 300, LONG_KEY_BYTES = 1500 };
 /* Returns ERR_END after reading all records. */
 static int read_records(struct test_node *n, struct bolt_rolling_checksum *out)
 {
-    struct backend_view *v = backend_view_pin(core_backend(driver_core(n->driver)));
+    struct backend_view *v = backend_view_acquire(core_backend(driver_core(n->driver)));
     struct bolt_bucket *b;
     struct bolt_cursor c;
     struct bolt_item item;
@@ -588,7 +588,7 @@ static int read_records(struct test_node *n, struct bolt_rolling_checksum *out)
         bolt_rolling_checksum_add(out, item.key, item.value);
     }
     bolt_cursor_release(&c);
-    backend_view_unpin(v);
+    backend_view_release(v);
     return err;
 }
 
@@ -694,12 +694,12 @@ static int on_extent(void *arg, const struct bolt_frame *f)
 
 static void find_used(struct test_node *n, struct used *out)
 {
-    struct backend_view *v = backend_view_pin(core_backend(driver_core(n->driver)));
+    struct backend_view *v = backend_view_acquire(core_backend(driver_core(n->driver)));
     struct bolt_tx *tx = backend_view_tx(v);
     const struct walk walk = {.tx = tx, .on_extent = on_extent, .arg = out};
     out->count = 0;
     assert_int_equal(walk_tree(&walk, bucket_root(&tx->root)), 0);
-    backend_view_unpin(v);
+    backend_view_release(v);
 }
 
 static void extent_read(struct env_file *f, const struct used_extent *extent, uint8_t *out)
@@ -764,7 +764,7 @@ static unsigned corrupt(struct test_node *n, struct prng *p, struct faults_left 
 
 static void scrub(struct test_node *n)
 {
-    struct backend_view *v = backend_view_pin(core_backend(driver_core(n->driver)));
+    struct backend_view *v = backend_view_acquire(core_backend(driver_core(n->driver)));
     struct bolt_scrub s;
     int err = 0;
     bolt_scrub_init(&s);
@@ -773,7 +773,7 @@ static void scrub(struct test_node *n)
     }
     assert_int_equal(err, ERR_END);
     bolt_scrub_deinit(&s);
-    backend_view_unpin(v);
+    backend_view_release(v);
 }
 
 /* Every corruption is detected and repaired, and none is served, while writes continue. */

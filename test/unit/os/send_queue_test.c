@@ -93,12 +93,12 @@ static uint8_t byte_at(uint64_t at)
 }
 
 struct send_buffer {
-    struct env_pinned_buf base;
+    struct env_lent_buf base;
     struct slice parts[3];
     uint8_t bytes[];
 };
 
-static void buffer_release(struct env_pinned_buf *base)
+static void buffer_release(struct env_lent_buf *base)
 {
     live_buffers--;
     mem_free(container_of(base, struct send_buffer, base));

@@ -280,7 +280,7 @@ static void locally_served_methods_check_credentials(void **state)
 static void auth_errors_match_3_5(void **state)
 {
     (void)state;
-    fake.level = COMPAT_3_5;
+    fake.compat_version = COMPAT_3_5;
     rpc_empty("/etcdserverpb.Maintenance/Hash");
     expect(&fx.r, GRPC_UNKNOWN, "auth: user name is empty");
     rpc_empty("/etcdserverpb.Maintenance/MoveLeader");

@@ -24,7 +24,7 @@ void fake_core_init(struct env *env)
     list_init(&fake.requests);
     membership_init(&fake.members);
     fake_member_add(FAKE_SELF, "n1", "http://10.0.0.1:2380", "http://10.0.0.1:2379", false);
-    fake.level = COMPAT_3_7;
+    fake.compat_version = COMPAT_3_7;
     fake.cluster_version = (struct semver){3, 7, 0};
     fake.storage_version = (struct semver){3, 7, 0};
     fake.status = (struct core_status){.committed = 9,
@@ -34,7 +34,7 @@ void fake_core_init(struct env *env)
                                        .db_size = 24576,
                                        .db_size_in_use = 16384,
                                        .quota = 2147483648,
-                                       .level = COMPAT_3_7};
+                                       .compat_version = COMPAT_3_7};
     fake.status.raft.hard.term = 3;
     fake.auth = auth_store_create(NULL, NULL);
     fake.lessor = lessor_create(&(struct lessor_options){.min_ttl_s = 2});
@@ -250,7 +250,7 @@ struct semver core_storage_version(const struct core *c)
 enum compat_version core_compat_version(const struct core *c)
 {
     (void)c;
-    return fake.level;
+    return fake.compat_version;
 }
 
 struct schema_downgrade core_downgrade(const struct core *c)

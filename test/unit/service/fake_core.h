@@ -33,7 +33,7 @@ struct fake_core {
     size_t canceled;
     struct membership members; /* FAKE_SELF and the members that the test adds */
     struct core_status status;
-    enum compat_version level;
+    enum compat_version compat_version;
     struct semver cluster_version;
     struct semver storage_version;
     struct schema_downgrade downgrade;

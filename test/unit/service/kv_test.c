@@ -78,7 +78,7 @@ static void empty_range_end_depends_on_the_version(void **state)
 {
     (void)state;
     for (enum compat_version l = COMPAT_3_5; l <= COMPAT_3_7; l++) {
-        fake.level = l;
+        fake.compat_version = l;
         rpc_bytes(KV "Range", (struct bytes)B("\x0a\x01k\x12\x00"));
         struct core_request *r = fake_peek(CORE_RANGE);
         expect_end(l, core_read_of(r)->range->range_end);

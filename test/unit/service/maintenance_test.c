@@ -35,7 +35,7 @@ static void rpc_downgrade(uint64_t action, const char *version)
 
 static void set_version(enum compat_version version)
 {
-    fake.level = fake.status.level = version;
+    fake.compat_version = fake.status.compat_version = version;
     fake.cluster_version = compat_rules(version)->version;
     fake.storage_version = version >= COMPAT_3_6 ? fake.cluster_version : (struct semver){0};
 }
@@ -257,7 +257,7 @@ static void unknown_cluster_version_rejects_calls(void **state)
     fake.cluster_version = (struct semver){0};
     rpc_empty(MAINTENANCE "Status");
     expect(&fx.r, GRPC_FAILED_PRECONDITION, "etcdserver: not capable");
-    fake.level = COMPAT_3_5;
+    fake.compat_version = COMPAT_3_5;
     rpc_empty(MAINTENANCE "Status");
     expect(&fx.r, GRPC_UNAVAILABLE, "etcdserver: not capable");
 }
@@ -331,7 +331,7 @@ static void upgrade_raises_one_version_at_a_time(void **state)
     fake.downgrade.enabled = false;
     assert_true(fake_is_idle());
     rpc_raise("3.6");
-    fake.level = COMPAT_3_6;
+    fake.compat_version = COMPAT_3_6;
     core_respond(fake_peek(CORE_RAISE_COMPAT_VERSION), 0);
     expect_fields("1:3.6 2:3.7 3:3.5");
     rpc_raise("3.7"); /* two versions above the cluster's 3.5 */

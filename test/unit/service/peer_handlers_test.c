@@ -63,7 +63,7 @@ static void peer_handlers_respond(void **state)
                         "[{\"id\":17,\"peerURLs\":[\"http://10.0.0.1:2380\"],\"name\":\"n1\","
                         "\"clientURLs\":[\"http://10.0.0.1:2379\"]}]");
     buf_clear(&handler_output);
-    fake.level = COMPAT_3_6;
+    fake.compat_version = COMPAT_3_6;
     service_peer_version(fx.service, &handler_output);
     struct buf want = BUF_INIT;
     buf_printf(&want, "{\"etcdserver\":\"%s\",\"etcdcluster\":\"3.7.0\",\"storage\":\"3.7.0\"}",

@@ -405,10 +405,10 @@ static int reconcile(struct auto_restore *ar, const struct restore_barrier *r, s
     }
     /* `latest` of a running source keeps moving, so take the peer's revision.  If only users or
      * leases differ, a revision cannot select them, and `latest` is fetched again. */
-    const struct backup_target pinned = {.kind = BACKUP_TO_REVISION, .at = newer->revision};
+    const struct backup_target exact = {.kind = BACKUP_TO_REVISION, .at = newer->revision};
     buf_clear(error);
     buf_append_cstr(error, "another machine has restored a newer recovery point");
-    return rebuild(ar, error, newer->revision > r->plan.revision ? pinned : ar->target);
+    return rebuild(ar, error, newer->revision > r->plan.revision ? exact : ar->target);
 }
 
 /* One poll.  Returns 0 when the member may start, and ERR_AGAIN to keep waiting. After 0, the member

@@ -5,14 +5,14 @@
  *
  * After a disaster all machines start empty, in any order, without an operator. On every other day
  * the same settings must do no harm. Call auto_restore_is_needed before opening the member, and
- * auto_restore_run if it returns true. The decisions are in backup/auto_restore/restore_barrier.h, and the
- * staging directory is in backup/restore/staging.h.
+ * auto_restore_run if it returns true. The decisions are in backup/auto_restore/restore_barrier.h,
+ * and the staging directory is in backup/restore/staging.h.
  *
  * Invariants:
  * - I1: If a restore is requested, no new empty cluster is created.
  * - I2: The staged directory is activated only after its reservation is written
- *   (backup/recovery/reservation.c), unless the operator chose the start revision. A restore that fails or
- *   is still waiting reserves nothing.
+ *   (backup/recovery/reservation.c), unless the operator chose the start revision. A restore that
+ *   fails or is still waiting reserves nothing.
  *
  * See docs/how-to/restore-lost-cluster.md; test/e2e/auto_restore_test.py,
  * test/e2e/restore_guard_test.py,

@@ -9,8 +9,8 @@
  * The IDs are a function of the recovery point, the members and the start revision.
  * A reservation in the repository makes the start revision unique to one restore.
  *
- * Thread: functions that take a struct backup_fetch block as described in backup/recovery/fetch.h, and
- * append the repository's error to `error`. The others run on any thread.
+ * Thread: functions that take a struct backup_fetch block as described in backup/recovery/fetch.h,
+ * and append the repository's error to `error`. The others run on any thread.
  * See backup/restore/new_cluster.h, docs/reference/backup-format.md;
  * test/unit/backup/restored_cluster_test.c.
  */

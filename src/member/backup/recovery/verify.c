@@ -4,8 +4,9 @@
  *
  * Verification reads the base backup that `latest` uses, and the whole change log after it. That
  * base backup records the HashKV that a majority of the members had at its revision
- * (backup/uploader/quorum_check.h). The revision is restored with the same history, the file's structure is
- * checked, and its HashKV is compared. Version 0.2.0 recorded the hash in a later segment instead.
+ * (backup/uploader/quorum_check.h). The revision is restored with the same history, the file's
+ * structure is checked, and its HashKV is compared. Version 0.2.0 recorded the hash in a later
+ * segment instead.
  *
  * Without the decryption key of an encrypted backup, verification can only show that all objects
  * are present and unchanged.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Splits the database of a pinned read transaction into the pieces of a base backup, and joins
+ * Splits the database of an open read transaction into the pieces of a base backup, and joins
  * pieces into a file.
  *
  * The concatenated pieces decompress to what `snapshot save` writes: the database file and its
@@ -38,16 +38,16 @@ struct backup_base_writer {
  * is complete. Returns ERR_TOO_LARGE if it needs more than BACKUP_PIECES_MAX pieces. */
 MUST_USE int backup_base_writer_begin(struct backup_base_writer *m, struct backend_view *view);
 /* Copies the next piece_bytes of the database to `path`, so that a slow upload does not keep the
- * view pinned. The first call creates the file and requires free space of twice the database size.
+ * view open. The first call creates the file and requires free space of twice the database size.
  *
- * Returns 0 if more remains, ERR_END when the copy is complete and the view may be unpinned, or an
+ * Returns 0 if more remains, ERR_END when the copy is complete and the view may be released, or an
  * error of the disk or database. */
 MUST_USE int backup_base_writer_copy(struct backup_base_writer *m, struct env_disk *disk,
                                      const char *path);
 /* Reads and compresses the next piece, and advances name.piece to it. The caller owns *out. Returns
  * ERR_END after the last piece, or an error of the disk or database. */
 MUST_USE int backup_base_writer_next(struct backup_base_writer *m, struct rcbuf **out);
-/* Frees the writer's buffers. Does not unpin the view or close the copy. */
+/* Frees the writer's buffers. Does not release the view or close the copy. */
 void backup_base_writer_end(struct backup_base_writer *m);
 
 /* Joins pieces, in order, into a database file without the trailing checksum. */

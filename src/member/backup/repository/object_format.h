@@ -8,8 +8,8 @@
  * whose header requires a newer format.
  *
  * An object is either a *piece* of a base backup or a *segment* of the change log. The *seal* in
- * its header holds its checksum and the link to the previous object (backup/repository/seal.h). An *unchained*
- * object has no seal, because version 0.2.0 wrote it.
+ * its header holds its checksum and the link to the previous object (backup/repository/seal.h). An
+ * *unchained* object has no seal, because version 0.2.0 wrote it.
  *
  * An object has at most LIMIT_OBJECT_BYTES. Input is untrusted: decompression produces at most
  * raw_bytes and uses a window of at most 8 MiB.

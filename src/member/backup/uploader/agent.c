@@ -35,10 +35,10 @@ static struct mvcc_store *store(void *arg)
     return core_store_for_backup(core_of(arg));
 }
 
-static struct backend_view *pin_view(void *arg, int64_t *out_first_buffered_rev)
+static struct backend_view *acquire_view(void *arg, int64_t *out_first_buffered_rev)
 {
     *out_first_buffered_rev = core_first_buffered_rev(core_of(arg));
-    return core_pin_view(core_of(arg));
+    return core_acquire_view(core_of(arg));
 }
 
 static uint64_t applied_index(void *arg)
@@ -153,7 +153,7 @@ void backup_agent_init(struct backup_agent *b, struct objstore *to)
     struct backup_uploader_options o = {
         .env = driver_env(driver),
         .repo = &b->repo,
-        .source = {upload_token, store, pin_view, applied_index, poll_committed, corruption,
+        .source = {upload_token, store, acquire_view, applied_index, poll_committed, corruption,
                    barrier, compare_hash, b},
         .cluster_id = core_cluster_id(driver_core(driver)),
         .member_id = core_member_id(driver_core(driver)),
@@ -360,9 +360,9 @@ void backup_agent_collect(const struct backup_agent *b, struct metrics *m)
         {METRIC_BACKUP_CHECKED_TIMESTAMP_SECONDS, (double)b->presence_check.equal_s},
         {METRIC_BACKUP_FAILURES_TOTAL, (double)st.failures},
         {METRIC_BACKUP_GAPS_TOTAL, (double)st.gaps},
-        {METRIC_BACKUP_IMAGE_TIMESTAMP_SECONDS, (double)st.base_s},
+        {METRIC_BACKUP_BASE_TIMESTAMP_SECONDS, (double)st.base_s},
         {METRIC_BACKUP_INTACT_TIMESTAMP_SECONDS, (double)b->presence_check.intact_s},
-        {METRIC_BACKUP_IS_SHIPPING, st.is_uploading},
+        {METRIC_BACKUP_IS_UPLOADER, st.is_uploading},
         {METRIC_BACKUP_OBJECTS_TOTAL, (double)st.objects},
         {METRIC_BACKUP_SENT_BYTES_TOTAL, (double)st.bytes},
         {METRIC_BACKUP_SUPERSEDED, b->probe.is_superseded},

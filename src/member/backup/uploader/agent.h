@@ -5,8 +5,8 @@
  * Every member has an agent. The agents poll each other and elect one uploader, which copies every
  * committed change to the repository within seconds. The uploader also checks that the newest
  * recovery point can be restored, and deletes expired backups. All agents observe the newest
- * recovery point in the repository, and report their status (backup/uploader/status.h). A backup problem
- * never stops the member.
+ * recovery point in the repository, and report their status (backup/uploader/status.h). A backup
+ * problem never stops the member.
  *
  *     open -> start -> prepare_stop -> stop -> close
  *

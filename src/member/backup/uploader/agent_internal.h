@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The state of the backup agent (backup/uploader/agent.h), shared by the agent*.c files. The unit tests and
- * the simulator inspect it.
+ * The state of the backup agent (backup/uploader/agent.h), shared by the agent*.c files. The unit
+ * tests and the simulator inspect it.
  */
 #ifndef BACKUP_UPLOADER_AGENT_INTERNAL_H
 #define BACKUP_UPLOADER_AGENT_INTERNAL_H

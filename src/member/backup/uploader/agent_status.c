@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Collects this member's backup report and the cluster's backup status (backup/uploader/status.h) for peers,
- * clients and metrics.
+ * Collects this member's backup report and the cluster's backup status (backup/uploader/status.h)
+ * for peers, clients and metrics.
  */
 #include "backup/uploader/agent_internal.h"
 

@@ -23,7 +23,7 @@ enum {
      * long. */
     UPLOADER_STALL_MS = 4000,
     /* Longest time that a failing repository holds back a compaction (R2). */
-    UPLOADER_PIN_MS = 30000,
+    UPLOADER_HOLD_MS = 30000,
     UPLOADER_BASE_TIMEOUT_MS = 600000,
     UPLOADER_RETRY_MS = 1000,
     UPLOADER_VOTE_RETRY_MS = 250,
@@ -96,7 +96,7 @@ struct uploader_comparison {
     /* In. */
     struct backend_view *view;
     int64_t newest;      /* the view has all records up to it */
-    int64_t history_rev; /* mvcc_history_rev after the view was pinned */
+    int64_t history_rev; /* mvcc_history_rev after the view was acquired */
     /* Out. */
     bool is_proven;          /* this member's history extends the head */
     bool is_refuted;         /* it does not */
@@ -247,10 +247,10 @@ struct backup_uploader {
     bool must_copy; /* the last base backup timed out, so copy the database first */
     struct env_job cleanup_job;
     struct env_file *old_copy; /* being removed; NULL: none */
-    struct mvcc_pin pin;
-    bool has_pin;
-    bool wants_pin;
-    uint64_t pin_ms;
+    struct mvcc_hold hold;
+    bool has_hold;
+    bool wants_hold;
+    uint64_t hold_ms;
 
     int64_t clock_offset_ms; /* the repository's clock minus the monotonic clock, or a bit more */
     uint64_t clock_seen_ms;  /* when that was measured; 0: never */
@@ -319,10 +319,10 @@ bool uploader_origin_matches(const struct backup_uploader *s, const struct objst
 /* Marks the uploader busy and runs `run` on the worker pool, then `done` on the main thread. */
 void uploader_submit_job(struct backup_uploader *s, void (*run)(struct env_job *job),
                          void (*done)(struct env_job *job));
-/* Pins the newest view. *rev is the revision up to which it has all records. */
-struct backend_view *uploader_pin_view(const struct backup_uploader *s, int64_t *rev);
-/* Releases the pin that holds back compaction, if there is one. */
-void uploader_unpin(struct backup_uploader *s);
+/* Acquires the newest view. *rev is the revision up to which it has all records. */
+struct backend_view *uploader_acquire_view(const struct backup_uploader *s, int64_t *rev);
+/* Releases the hold on compaction, if there is one. */
+void uploader_release_hold(struct backup_uploader *s);
 
 /* Restarts the tick timer, with a shorter delay if a segment or piece is due earlier. */
 void uploader_schedule_tick(struct backup_uploader *s);

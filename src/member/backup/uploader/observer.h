@@ -5,17 +5,17 @@
  *
  * A poll lists the names after the newest known segment, checks that they leave no gap, and
  * verifies the seal of the last one. The seal's revision and Raft index are compared with this
- * member's linearizable reads (backup/repository/time_marks.h). The lag is the time since the start of the
- * last read whose result the repository holds. It uses only the monotonic clock, and it grows if
- * the uploader, the repository or this member's own reads stall.
+ * member's linearizable reads (backup/repository/time_marks.h). The lag is the time since the start
+ * of the last read whose result the repository holds. It uses only the monotonic clock, and it
+ * grows if the uploader, the repository or this member's own reads stall.
  *
  * A poll is due when the lag reaches 1.5 upload intervals, which makes about one per interval, and
  * otherwise every third interval. A full poll starts from the newest base backup instead. It runs
  * first, on request, and while `latest` cannot be restored.
  *
- * The observer also stores distrust records (backup/repository/types.h), and has the uploader replace a base
- * backup that precedes one. An invalid segment is read again in each poll until no restore needs
- * it.
+ * The observer also stores distrust records (backup/repository/types.h), and has the uploader
+ * replace a base backup that precedes one. An invalid segment is read again in each poll until no
+ * restore needs it.
  *
  * Ownership: the repository and uploader are borrowed until backup_observer_stop.
  * Thread: main.

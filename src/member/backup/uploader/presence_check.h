@@ -17,8 +17,8 @@
  * One is due as well if the repository has no recent result, because the member that uploaded the
  * base backup may have stopped before verifying it.
  *
- * Missing objects at the end of the change log are left to backup/uploader/observer.h. Corruption starts a
- * new base backup. If a request to the repository fails, the check is repeated.
+ * Missing objects at the end of the change log are left to backup/uploader/observer.h. Corruption
+ * starts a new base backup. If a request to the repository fails, the check is repeated.
  *
  * Ownership: the repository, probe and uploader are borrowed until backup_presence_check_stop.
  * Thread: main.

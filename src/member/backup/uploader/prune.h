@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Deletes expired backups according to the retention policy (backup/repository/retention.h), after each new
- * base backup.
+ * Deletes expired backups according to the retention policy (backup/repository/retention.h), after
+ * each new base backup.
  *
  * Pruning processes this cluster's timeline first, then its ancestors:
  *

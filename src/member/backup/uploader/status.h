@@ -2,12 +2,12 @@
  *
  * The backup status of a cluster, derived from one report per member.
  *
- * Each member describes its own part in a report: its election state (backup/uploader/uploader_election.h),
- * its access to the repository, the recovery point that it sees there and, on the uploader, the
- * state of base backups, the change log and verification. backup_status_evaluate turns the reports
- * into findings. `backup status`, `doctor`, the console, metrics and alerts all show its result, so
- * they cannot disagree. problems.def lists the possible findings. Beyond BACKUP_FINDINGS_MAX, the
- * least severe are dropped.
+ * Each member describes its own part in a report: its election state
+ * (backup/uploader/uploader_election.h), its access to the repository, the recovery point that it
+ * sees there and, on the uploader, the state of base backups, the change log and verification.
+ * backup_status_evaluate turns the reports into findings. `backup status`, `doctor`, the console,
+ * metrics and alerts all show its result, so they cannot disagree. problems.def lists the possible
+ * findings. Beyond BACKUP_FINDINGS_MAX, the least severe are dropped.
  *
  * Ownership: reports borrow their texts, and a status borrows its reports.
  * Thread: any. No I/O.
@@ -85,7 +85,8 @@ struct backup_member_state {
     int64_t timeline_revision; /* that timeline was written up to here; 0: unknown */
 };
 
-/* The newest recovery point, as one member has found it in the repository (backup/uploader/observer.h). */
+/* The newest recovery point, as one member has found it in the repository
+ * (backup/uploader/observer.h). */
 struct backup_observation {
     uint32_t timeline; /* 0: none */
     int64_t revision;  /* 0: none */
@@ -165,8 +166,8 @@ void backup_finding_text(const struct backup_finding *f, struct buf *out);
 /* Appends cairnpb.BackupStatusResponse, without the cluster's revision. */
 void backup_status_encode(const struct backup_status *s, struct buf *out);
 /* Decodes up to `max` reports (at least one) from that message, also from the 0.2.0 form.  Their
- * texts are allocated in `a`.  *out_revision is the cluster's revision, or 0. Returns ERR_MALFORMED if the
- * message is invalid or has more than `max` reports. */
+ * texts are allocated in `a`.  *out_revision is the cluster's revision, or 0. Returns ERR_MALFORMED
+ * if the message is invalid or has more than `max` reports. */
 MUST_USE int backup_status_decode(struct slice in, struct arena *a, struct backup_report *out,
                                   size_t max, size_t *out_count, int64_t *out_revision);
 

@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The uploader's state machine: timer, requests, change log uploads and shutdown. uploader_search.c
- * chooses the timeline, and uploader_base.c uploads base backups. See backup/uploader/uploader.h for the
- * design.
+ * chooses the timeline, and uploader_base.c uploads base backups. See backup/uploader/uploader.h
+ * for the design.
  *
  * Invariants, in addition to those of the design:
  * - At most one job or request is in flight (is_busy). The state is reset only between them.
- * - Only the elected member writes. It has a pin, a base backup or a position only while ACTIVE.
+ * - Only the elected member writes. It has a hold, a base backup or a position only while ACTIVE.
  * - A stop is requested once and completes once. Nothing starts or completes after it.
  */
 #include "backup/uploader/internal.h"
@@ -29,29 +29,29 @@ bool uploader_is_current(const struct backup_uploader *s)
     return uploader_now_ms(s) - s->read_done_ms <= UPLOADER_STALL_MS;
 }
 
-/* ---- pins and views ---- */
+/* ---- holds and views ---- */
 
-static void pin_move(struct backup_uploader *s)
+static void hold_move(struct backup_uploader *s)
 {
     ensure(s->state == UPLOADER_ACTIVE);
-    uploader_unpin(s);
-    mvcc_pin_add(s->mvcc, &s->pin, s->rev);
-    s->has_pin = true;
-    s->pin_ms = uploader_now_ms(s);
+    uploader_release_hold(s);
+    mvcc_hold_add(s->mvcc, &s->hold, s->rev);
+    s->has_hold = true;
+    s->hold_ms = uploader_now_ms(s);
 }
 
-void uploader_unpin(struct backup_uploader *s)
+void uploader_release_hold(struct backup_uploader *s)
 {
-    if (s->has_pin) {
-        mvcc_pin_remove(&s->pin);
-        s->has_pin = false;
+    if (s->has_hold) {
+        mvcc_hold_remove(&s->hold);
+        s->has_hold = false;
     }
 }
 
-struct backend_view *uploader_pin_view(const struct backup_uploader *s, int64_t *rev)
+struct backend_view *uploader_acquire_view(const struct backup_uploader *s, int64_t *rev)
 {
     int64_t first;
-    struct backend_view *view = s->options.source.pin_view(s->options.source.arg, &first);
+    struct backend_view *view = s->options.source.acquire_view(s->options.source.arg, &first);
     *rev = first == INT64_MAX ? mvcc_rev(s->mvcc) : first - 1;
     return view;
 }
@@ -59,7 +59,7 @@ struct backend_view *uploader_pin_view(const struct backup_uploader *s, int64_t 
 static void state_reset(struct backup_uploader *s)
 {
     ensure(!s->is_busy);
-    uploader_unpin(s);
+    uploader_release_hold(s);
     uploader_base_release(s);
     rcbuf_unref(s->segment.object);
     s->segment.object = NULL;
@@ -217,7 +217,7 @@ static void gap_record(struct backup_uploader *s)
     s->has_log = false;
     s->has_base = false;
     s->stats.gaps++;
-    uploader_unpin(s);
+    uploader_release_hold(s);
     log_warn("compaction removed revisions before they were backed up; the backup has a gap until "
              "the next base backup, which starts now",
              LOG_I64("revision", s->rev), LOG_I64("compacted-revision", mvcc_history_rev(s->mvcc)));
@@ -266,7 +266,7 @@ static void on_segment_put(struct objstore_call *c)
             s->marks_sent_ms = s->log_marks_ms;
         }
         s->is_flush_requested = s->is_flush_requested || already_exists;
-        s->wants_pin = true;
+        s->wants_hold = true;
     }
     uploader_step(s);
 }
@@ -295,7 +295,7 @@ static void segment_done(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, job);
     struct backup_segment_writer *m = &s->segment;
-    backend_view_unpin(m->view);
+    backend_view_release(m->view);
     m->view = NULL;
     s->is_busy = false;
     if (s->job_err == 0) {
@@ -381,15 +381,15 @@ static bool segment_start(struct backup_uploader *s)
     struct backup_segment_writer *m = &s->segment;
     ensure(s->has_log && m->view == NULL);
     int64_t newest;
-    struct backend_view *view = uploader_pin_view(s, &newest);
+    struct backend_view *view = uploader_acquire_view(s, &newest);
     bool has_changes = newest > s->rev || backend_view_index(view) > s->head.raft_index;
-    if (mvcc_history_rev(s->mvcc) > s->rev) { /* R1: checked after the view is pinned */
-        backend_view_unpin(view);
+    if (mvcc_history_rev(s->mvcc) > s->rev) { /* R1: checked after the view is acquired */
+        backend_view_release(view);
         gap_record(s);
         return false;
     }
     if (newest < s->rev || (!has_changes && !may_upload_heartbeat(s, view))) {
-        backend_view_unpin(view);
+        backend_view_release(view);
         return false;
     }
     s->job_start_ms = uploader_now_ms(s);
@@ -415,7 +415,7 @@ static bool segment_is_due(const struct backup_uploader *s)
     /* Users and leases change without a revision. */
     bool is_idle = mvcc_rev(s->mvcc) <= s->rev && applied_index(s) <= s->head.raft_index;
     /* Other readers hold compactions too; uploading in a loop would not release those. */
-    bool blocks_compaction = s->has_pin && mvcc_compact_state(s->mvcc) == MVCC_COMPACT_BLOCKED &&
+    bool blocks_compaction = s->has_hold && mvcc_compact_state(s->mvcc) == MVCC_COMPACT_BLOCKED &&
                              s->rev < mvcc_compact_target(s->mvcc);
     return s->log_ms == 0 || blocks_compaction || s->is_stopping ||
            (s->is_flush_requested && age >= UPLOADER_TICK_MS) ||
@@ -482,9 +482,9 @@ static void base_work_step(struct backup_uploader *s)
 
 static void active_step(struct backup_uploader *s)
 {
-    if (s->wants_pin) {
-        s->wants_pin = false;
-        pin_move(s);
+    if (s->wants_hold) {
+        s->wants_hold = false;
+        hold_move(s);
     }
     bool is_base_first = uploader_now_ms(s) < s->base_priority_ms || /* R6 */
                          (s->abandoned.piece > 0 && s->is_full);     /* R4 */
@@ -504,7 +504,7 @@ static void assert_invariants(const struct backup_uploader *s)
     bool is_writing = s->state == UPLOADER_WRITE_ORIGIN || s->state == UPLOADER_CONFIRM_ORIGIN ||
                       s->state == UPLOADER_ACTIVE;
     ensure(!is_writing || s->term != 0);
-    ensure(s->state == UPLOADER_ACTIVE || (!s->has_pin && !s->base.is_open && !s->has_log));
+    ensure(s->state == UPLOADER_ACTIVE || (!s->has_hold && !s->base.is_open && !s->has_log));
     ensure(!s->has_base || s->has_log);
     ensure(!s->base.is_open || s->abandoned.piece == 0); /* R4 */
     ensure(!s->is_stopping || s->is_leaving);
@@ -572,8 +572,8 @@ static void on_tick(struct env_timer *t)
     /* The time for which the whole process was paused does not make a request overdue. */
     s->call_end_ms = now - s->tick_ms > UPLOADER_STALL_MS ? now : s->call_end_ms;
     s->tick_ms = now;
-    if (s->has_pin && now - s->pin_ms > UPLOADER_PIN_MS) {
-        uploader_unpin(s);
+    if (s->has_hold && now - s->hold_ms > UPLOADER_HOLD_MS) {
+        uploader_release_hold(s);
     }
     if (s->is_stopping && now >= s->stop_ms) {
         calls_cancel(s);
@@ -627,7 +627,7 @@ void backup_uploader_destroy(struct backup_uploader *s)
     if (s == NULL) {
         return;
     }
-    ensure(!s->is_busy && !s->has_pin && !s->base.is_open && s->old_copy == NULL);
+    ensure(!s->is_busy && !s->has_hold && !s->base.is_open && s->old_copy == NULL);
     ensure(!s->tick.is_active && !s->mark_timer.is_active && !s->is_read_in_flight);
     objstore_call_deinit(&s->call);
     uploader_search_reset(s);

@@ -16,11 +16,11 @@
  *
  * Invariants:
  * - R1: A segment from S is built only if no record above S was compacted (mvcc_history_rev,
- *   checked after the view is pinned). Otherwise deleted keys would reappear in a restore, so the
+ *   checked after the view is acquired). Otherwise deleted keys would reappear in a restore, so the
  *   uploader records a gap and starts a base backup.
  * - R2: A view is held for at most UPLOADER_BASE_TIMEOUT_MS; a slower base backup is copied to a
  *   file first. A compaction is delayed by at most one tick while the repository responds, and by
- *   UPLOADER_PIN_MS when it does not.
+ *   UPLOADER_HOLD_MS when it does not.
  * - R3: All stored times use the repository's clock, which is read before anything is written. A
  *   time is stored only if a linearizable read has shown that the member was current then.
  * - R4: A base backup that does not fit never takes space from the change log. Its pieces are
@@ -64,9 +64,9 @@ struct backup_source {
      * elected again. */
     uint64_t (*term)(void *arg);
     struct mvcc_store *(*store)(void *arg);
-    /* Pins a view of the last commit. `*out_first_buffered_rev` is the first revision that is not
-     * committed yet, or INT64_MAX if there is none. */
-    struct backend_view *(*pin_view)(void *arg, int64_t *out_first_buffered_rev);
+    /* Acquires a view of the last commit. `*out_first_buffered_rev` is the first revision that is
+     * not committed yet, or INT64_MAX if there is none. */
+    struct backend_view *(*acquire_view)(void *arg, int64_t *out_first_buffered_rev);
     /* Returns the Raft index of the last applied entry. */
     uint64_t (*applied_index)(void *arg);
     /* Returns true if a view would contain that entry. Otherwise requests a commit. */
@@ -151,7 +151,7 @@ void backup_uploader_start(struct backup_uploader *s);
 /* Announces that the member is shutting down. The uploader keeps its current role until it stops,
  * regardless of the election. */
 void backup_uploader_prepare_stop(struct backup_uploader *s);
-/* Uploads pending changes for at most UPLOADER_STOP_TIMEOUT_MS, releases all views and pins, and
+/* Uploads pending changes for at most UPLOADER_STOP_TIMEOUT_MS, releases all views and holds, and
  * then calls on_stopped, never from inside this call. Call it before the driver is closed. */
 void backup_uploader_stop(struct backup_uploader *s, void (*on_stopped)(void *arg), void *arg);
 /* Frees `s`, which may be NULL. It must not have been started, or on_stopped must have been called.

@@ -7,8 +7,8 @@
  *
  * Invariant I1: pages that the view holds make the database file grow. The base backup is therefore
  * abandoned if it holds the view for longer than UPLOADER_BASE_TIMEOUT_MS, or if uploads have
- * failed for UPLOADER_PIN_MS. After a timeout, the next one copies the database to a file first and
- * has no time limit.
+ * failed for UPLOADER_HOLD_MS. After a timeout, the next one copies the database to a file first
+ * and has no time limit.
  *
  * Further invariants: one base backup is open at a time, and none while the pieces of an abandoned
  * one remain to be deleted. A piece is built only after the previous one is stored.
@@ -91,7 +91,7 @@ static void copy_done(struct env_job *job)
     s->is_busy = false;
     i->is_copying = s->job_err == 0;
     if (s->job_err == ERR_END) {
-        backend_view_unpin(i->view);
+        backend_view_release(i->view);
         i->view = NULL;
     } else if (s->job_err != 0) {
         log_warn("cannot create a temporary copy of the database for the base backup; uploading "
@@ -113,7 +113,7 @@ void uploader_base_release(struct backup_uploader *s)
         copy_drop(s);
         backup_base_writer_end(&i->writer);
         if (i->view != NULL) {
-            backend_view_unpin(i->view);
+            backend_view_release(i->view);
         }
         rcbuf_unref(i->piece);
         i->view = NULL;
@@ -135,7 +135,7 @@ static void base_start(struct backup_uploader *s)
                                 .corruption_count = corruption_stats(s).detected};
     i->progress_log_ms = i->start_ms;
     s->vote = UPLOADER_VOTE_DUE;
-    i->view = uploader_pin_view(s, &rev);
+    i->view = uploader_acquire_view(s, &rev);
     m->header = (struct backup_header){.cluster_id = s->options.cluster_id,
                                        .member_id = s->options.member_id,
                                        .from = rev,
@@ -158,7 +158,7 @@ static void base_start(struct backup_uploader *s)
         s->rev = rev;
         s->gapless_from = rev;
         s->log_ms = 0; /* due at once: a takeover needs a head to compare with */
-        s->wants_pin = true;
+        s->wants_hold = true;
         s->head = (struct backup_link){0};
         s->marks_sent_ms = i->start_ms;
         s->sent = (struct backup_state_hashes){0};
@@ -296,7 +296,7 @@ static void on_piece_put(struct objstore_call *c)
         if (i->writer.name.piece == i->writer.name.piece_count) {
             base_complete(s);
         }
-    } else if (i->view != NULL && now - s->failing_ms >= UPLOADER_PIN_MS) {
+    } else if (i->view != NULL && now - s->failing_ms >= UPLOADER_HOLD_MS) {
         base_time_out(s);
     }
     uploader_step(s);

@@ -89,7 +89,7 @@ static void compare_run(struct env_job *job)
 static void compare_done(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, job);
-    backend_view_unpin(s->search.comparison.view);
+    backend_view_release(s->search.comparison.view);
     s->search.comparison.view = NULL;
     s->is_busy = false;
     if (s->job_err == 0) {
@@ -113,9 +113,9 @@ void uploader_compare(struct backup_uploader *s)
     int64_t listed = l->segment_count == 0 ? 0 : l->segments[l->segment_count - 1].to;
     int64_t head = f->has_head ? l->segments[f->head_at].to : listed;
     int64_t newest;
-    struct backend_view *view = uploader_pin_view(s, &newest);
+    struct backend_view *view = uploader_acquire_view(s, &newest);
     if (newest < (head < own ? head : own)) {
-        backend_view_unpin(view); /* not committed to the file yet; retry at the next tick */
+        backend_view_release(view); /* not committed to the file yet; retry at the next tick */
         return;
     }
     /* A lower Raft index means a new Raft log. Users and roles are ordered by that index. */

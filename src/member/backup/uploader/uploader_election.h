@@ -13,7 +13,8 @@
  * 5. It has the lowest member ID.
  *
  * A member that completes no linearizable reads or holds wrong data is not eligible. During a
- * partition two members may upload at once. That duplicates objects but is safe (backup/repository/chain.h).
+ * partition two members may upload at once. That duplicates objects but is safe
+ * (backup/repository/chain.h).
  *
  * Thread: any. No I/O.
  * See test/unit/backup/uploader_election_test.c, test/fuzz/backup_status_fuzz.c.

@@ -550,7 +550,7 @@ static void head_adopt(struct backup_uploader *s)
     s->point_ms -= age_ms < s->point_ms ? age_ms : 0;
     s->has_log = true;
     s->log_ms = 0; /* the next segment is due at once */
-    s->wants_pin = true;
+    s->wants_hold = true;
     base_adopt(s);
     uploader_known_advance(s, s->timeline_id, s->rev);
 }
