@@ -177,7 +177,7 @@ bool txn_op_begin(struct buf *body, enum wire_op_kind kind, int64_t rev, uint64_
 
 /* ---- range_plan.c ---- */
 
-/* Like mvcc_plan_begin, as of `now`, which the caller has held. */
+/* Like mvcc_plan_begin, as of `now`. The caller holds the revision that `req` reads. */
 MUST_USE int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
                            const struct read_snapshot *now, struct mvcc_plan *plan);
 /* Like mvcc_plan_build, but subtracts the visited keys from *keys_left, which must be > 0. */

@@ -198,6 +198,7 @@ int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
         .stream_limit = MVCC_STREAM_CHUNK_FIRST,
     };
     sort_set(plan, req);
+    ensure(rev >= mvcc_history_rev(s)); /* otherwise keys would be missing from the result */
     mvcc_hold_add(s, &plan->hold, rev);
     struct keyrange r = keyrange_make(req->key, req->range_end);
     if (r.is_single && !plan->strips_values && single_build(plan, req->key)) {

@@ -39,6 +39,18 @@ struct mvcc_txn_read {
     bool has_op_header;  /* the start of its ResponseOp is written */
 };
 
+/* Lowers `rev` to the oldest revision that `ops` read and that is not compacted. */
+static int64_t oldest_read(const struct mvcc_txn_read *t, const struct wire_op *ops, size_t count,
+                           int64_t rev)
+{
+    for (size_t i = 0; i < count; i++) {
+        ensure(ops[i].kind == WIRE_OP_RANGE);
+        int64_t wanted = ops[i].range.revision;
+        rev = wanted > 0 && wanted >= t->compact_rev && wanted < rev ? wanted : rev;
+    }
+    return rev;
+}
+
 struct mvcc_txn_read *mvcc_txn_read_begin(struct mvcc_store *s, const struct wire_txn_req *req,
                                           struct buf *response)
 {
@@ -52,7 +64,9 @@ struct mvcc_txn_read *mvcc_txn_read_begin(struct mvcc_store *s, const struct wir
     t->values = mvcc_values_create(s);
     t->rev = s->current_rev;
     t->compact_rev = s->compact_rev;
-    mvcc_hold_add(s, &t->hold, t->rev);
+    /* The branch is chosen several steps later, so both must stay readable (I1). */
+    int64_t oldest = oldest_read(t, req->success, req->success_count, t->rev);
+    mvcc_hold_add(s, &t->hold, oldest_read(t, req->failure, req->failure_count, oldest));
     return t;
 }
 
@@ -214,7 +228,6 @@ static int plans_begin(struct mvcc_txn_read *t)
     const struct read_snapshot now = {t->rev, t->compact_rev};
     int err = 0;
     for (size_t i = 0; err == 0 && i < t->op_count; i++) {
-        ensure(t->ops[i].kind == WIRE_OP_RANGE);
         err = txn_range_check(&now, &t->ops[i].range);
     }
     for (size_t i = 0; err == 0 && i < t->op_count; i++) {

@@ -3,9 +3,9 @@
  * Executes a read-only Txn in bounded steps.
  *
  * A hundred ranges or compares over 100,000 keys each take seconds. Blocking the main thread that
- * long would cost a leader its leadership. The Txn therefore holds the revision at which it begins
- * and works in steps: first the compares, then the plans of the chosen branch, then the response.
- * The result equals that of mvcc_apply_txn at that revision.
+ * long would cost a leader its leadership. The Txn therefore holds the oldest revision that it may
+ * read, and works in steps: first the compares, then the plans of the chosen branch, then the
+ * response. The result equals that of mvcc_apply_txn at the revision at which it begins.
  *
  * Invariant I1: later writes and compactions are not visible.
  * Ownership: the caller keeps the request and the response buffer alive until end.

@@ -436,14 +436,19 @@ struct mvcc_hash_value world_hash(struct world *w, int64_t rev)
     return v;
 }
 
+void world_compact_hash(struct world *w)
+{
+    assert_int_equal(mvcc_compact_step(w->store, 1, NULL), 0);
+    struct mvcc_hash *h = mvcc_compact_hash_begin(w->store);
+    (void)hash_run(w, h);
+    mvcc_hash_end(h, true);
+}
+
 void world_compact_finish(struct world *w, size_t records_max)
 {
     while (mvcc_compact_state(w->store) != MVCC_COMPACT_IDLE) {
         if (mvcc_compact_state(w->store) == MVCC_COMPACT_HASH) {
-            assert_int_equal(mvcc_compact_step(w->store, 1, NULL), 0);
-            struct mvcc_hash *h = mvcc_compact_hash_begin(w->store);
-            (void)hash_run(w, h);
-            mvcc_hash_end(h, true);
+            world_compact_hash(w);
         }
         assert_int_equal(mvcc_compact_state(w->store), MVCC_COMPACT_RUN);
         assert_true(mvcc_compact_step(w->store, records_max, NULL) <= records_max);

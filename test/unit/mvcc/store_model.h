@@ -93,6 +93,8 @@ void world_fetch(struct world *w);
 void world_random_step(struct world *w);
 /* Compacts at `rev` and runs the compaction to completion. */
 void world_compact(struct world *w, int64_t rev);
+/* Computes the hash that a new compaction waits for. */
+void world_compact_hash(struct world *w);
 /* Completes all pending compactions and their hashes, removing at most `records_max` records per
  * step. */
 void world_compact_finish(struct world *w, size_t records_max);

@@ -3,6 +3,7 @@
  * Tests of the store: random puts, deletes and leases compared with the model, with restarts and
  * uncached values.
  */
+#include "mvcc/txn_read.h"
 #include "store_model.h"
 
 #include <string.h>
@@ -195,9 +196,47 @@ static void test_restore_rules(void **state)
     assert_int_equal(rev, 1);
 }
 
+/* The compares of a read-only Txn take several steps, and a compaction arrives in between. */
+static void compaction_waits_for_the_historical_reads_of_a_txn(void **state)
+{
+    (void)state;
+    struct world w;
+    struct buf body = BUF_INIT;
+    world_init(&w, 1);
+    for (int i = 0; i < 8; i++) { /* revisions 2 to 9 write four keys twice */
+        const struct wire_put_req put = {.key = world_key(i % 4), .value = SLICE_LIT("v")};
+        assert_int_equal(world_put(&w, &put), 0);
+    }
+    struct wire_compare all_exist = {.target = WIRE_COMPARE_VERSION,
+                                     .result = WIRE_GREATER,
+                                     .key = world_key(0),
+                                     .range_end = world_key(4)};
+    struct wire_op old = {.kind = WIRE_OP_RANGE,
+                          .range = {.key = world_key(0), .range_end = world_key(4), .revision = 5}};
+    const struct wire_txn_req req = {
+        .compares = &all_exist, .compare_count = 1, .success = &old, .success_count = 1};
+    struct mvcc_txn_read *t = mvcc_txn_read_begin(w.store, &req, &body);
+    assert_int_equal(mvcc_txn_read_step(t, 1), ERR_AGAIN);
+    assert_int_equal(mvcc_compact(w.store, 9), 0);
+    world_compact_hash(&w);
+    for (int i = 0; i < 10; i++) {
+        (void)mvcc_compact_step(w.store, 100, NULL);
+    }
+    assert_int_equal(mvcc_txn_read_step(t, 1000), 0);
+    mvcc_txn_read_end(t);
+    struct wire_txn_resp resp;
+    assert_int_equal(wire_txn_resp_decode(buf_slice(&body), &w.arena, &resp), 0);
+    assert_int_equal(resp.responses[0].range.kv_count, 4);
+    world_compact_finish(&w, 100);
+    assert_int_equal(mvcc_compact_finished_rev(w.store), 9);
+    buf_deinit(&body);
+    world_deinit(&w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(compaction_waits_for_the_historical_reads_of_a_txn),
         cmocka_unit_test(test_random_cached),
         cmocka_unit_test(test_random_uncached),
         cmocka_unit_test(test_cache_miss_has_no_effect),
