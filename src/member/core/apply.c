@@ -83,6 +83,7 @@ static int apply_normal(struct core *c, const struct raft_entry *e)
     struct core_request *r = core_waiter(c, id);
     struct buf *body = r != NULL && r->kind == CORE_PROPOSE ? core_proposal_of(r)->response : NULL;
     struct apply_result res;
+    int64_t rev_before = state_machine_rev(c->machine);
     err = state_machine_apply(c->machine, e, c->config.quota_bytes, body, &res);
     if (err == ERR_COLD) {
         struct core_job *job = core_job_push(c, CORE_JOB_FETCH, NULL);
@@ -91,6 +92,9 @@ static int apply_normal(struct core *c, const struct raft_entry *e)
     if (err != 0) {
         return err;
     }
+    /* A gap would make watchers and the backup miss a revision that other members have. */
+    int64_t advance = state_machine_rev(c->machine) - rev_before;
+    ensure(advance == 0 || advance == 1);
     if (res.is_v2 && v2store_is_user_write(e->data) && v2_check_stop(c, e->index)) {
         return ERR_UNSUPPORTED;
     }

@@ -67,7 +67,7 @@ static struct state_machine *make_machine(const struct core *c, const struct cor
     struct raft_status st;
     replica_status(c->replica, &st);
     ensure(st.applied <= st.hard.commit);
-    ensure(st.applied == boot->epoch->schema.consistent_index);
+    ensure(st.applied == boot->db->schema.consistent_index);
     const struct state_machine_config mc = {
         .member_id = c->member_id,
         .compat_version = c->config.compat,
@@ -77,7 +77,7 @@ static struct state_machine *make_machine(const struct core *c, const struct cor
         .compaction_sleep_ms = c->config.compaction_sleep_ms,
         .has_persisted_checkpoints = c->config.has_persisted_checkpoints,
     };
-    return state_machine_create(&mc, boot->epoch, st.applied, st.hard.commit);
+    return state_machine_create(&mc, boot->db, st.applied, st.hard.commit);
 }
 
 int core_create(const struct core_config *config, const struct core_boot *boot, struct core **out)

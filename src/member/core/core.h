@@ -74,7 +74,7 @@ struct core_config {
 /* The state recovered from the data directory (driver/boot.h). */
 struct core_boot {
     /* the open database; the driver owns it, only the core modifies it */
-    struct db_generation *epoch;
+    struct db_generation *db;
     const struct raft_boot *raft;
     uint64_t snapshot_index; /* of the newest Raft snapshot */
 };

@@ -651,8 +651,8 @@ void core_install_written(struct core *c, struct replica_install *in);
 /* Returns the installation for the driver, once, when the database is idle. Otherwise returns
  * NULL. */
 struct replica_install *core_install_poll(struct core *c);
-/* Switches to the received database `epoch`, or fails the member if `err` is set. */
-void core_installed(struct core *c, struct db_generation *epoch, int err);
+/* Switches to the received database `generation`, or fails the member if `err` is set. */
+void core_installed(struct core *c, struct db_generation *generation, int err);
 /* Frees an unfinished installation. */
 void core_install_deinit(struct core *c);
 /* Asserts that the state machine is frozen exactly during an installation. */

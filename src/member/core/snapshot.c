@@ -53,12 +53,12 @@ struct replica_install *core_install_poll(struct core *c)
     return c->install.snapshot;
 }
 
-static void switch_database(struct core *c, struct db_generation *epoch,
+static void switch_database(struct core *c, struct db_generation *generation,
                             const struct raft_snapshot_meta *meta)
 {
     bool was_undecided =
         semver_is_undecided(apply_cluster_version(state_machine_applier(c->machine)));
-    state_machine_replace(c->machine, epoch, meta->index, meta->term);
+    state_machine_replace(c->machine, generation, meta->index, meta->term);
     ensure(state_machine_applied(c->machine) == meta->index);
     core_leases_changed(c);
     core_cluster_replaced(c);
@@ -68,7 +68,7 @@ static void switch_database(struct core *c, struct db_generation *epoch,
     c->install.is_db_replaced = true;
 }
 
-void core_installed(struct core *c, struct db_generation *epoch, int err)
+void core_installed(struct core *c, struct db_generation *generation, int err)
 {
     ensure(c->install.stage == CORE_INSTALL_RUNNING);
     struct replica_install *in = c->install.snapshot;
@@ -79,7 +79,7 @@ void core_installed(struct core *c, struct db_generation *epoch, int err)
         replica_install_free(in);
         return;
     }
-    switch_database(c, epoch, &in->meta);
+    switch_database(c, generation, &in->meta);
     /* The snapshot may include pending proposals. Internal ones fail, and their owners check the
      * state and propose again. Client requests wait for their timeout, because their outcome is
      * unknown. */

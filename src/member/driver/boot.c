@@ -452,7 +452,7 @@ static int make_core(struct boot *b)
         err = membership_conf_state(&d->db->members, &rb.conf);
     }
     struct core_boot boot = {
-        .epoch = d->db,
+        .db = d->db,
         .raft = &rb,
         .snapshot_index = b->snap.index,
     };

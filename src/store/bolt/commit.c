@@ -10,6 +10,7 @@
  * Invariants:
  * - M1: Only write_meta writes pages 0 and 1.
  * - M2: The new txid is one above the published one, so it goes to the other meta page.
+ * - M3: No page is written twice, and truncation removes no page of either meta page.
  *
  * After an error the contents of the disk are unknown, and the db accepts no further write tx
  * (db_fail). The exception is a full disk while data pages are written: no state refers to them,
@@ -157,13 +158,14 @@ static int write_pages(struct bolt_tx *tx)
     }
     struct slice parts[WRITE_PARTS_MAX];
     struct write_step step = plan_steps(tx);
+    uint64_t next = 0; /* the page after the last one written */
     for (size_t i = 0; i < d->len;) {
         size_t n = 0;
         uint64_t bytes = 0;
         uint64_t first = d->frames[i]->id;
-        uint64_t next = first;
-        ensure(first >= 2);
-        ensure(first < tx->meta.hwm); /* M1 */
+        ensure(first >= 2);    /* M1 */
+        ensure(first >= next); /* M3 */
+        next = first;
         while (i < d->len && n < WRITE_PARTS_MAX && step.bytes + bytes < step.bytes_max &&
                d->frames[i]->id == next) {
             bytes += d->frames[i]->len;
@@ -171,6 +173,8 @@ static int write_pages(struct bolt_tx *tx)
             next += d->frames[i]->page_count;
             i++;
         }
+        ensure(next <= tx->meta.hwm);
+        ensure(bytes == (next - first) * db->page_size); /* or later extents would be misplaced */
         int err = db->file->ops->write_at(db->file, parts, n, first * db->page_size);
         if (err != 0) {
             return retry_if_no_space(err);
@@ -250,6 +254,7 @@ static uint64_t kept_size(uint64_t need)
 static void truncate_to(struct bolt_tx *tx, uint64_t size)
 {
     struct bolt_db *db = tx->db;
+    ensure(size >= u64_max(tx->meta.hwm, db->meta.hwm) * db->page_size); /* M3 */
     while (db->file_bytes > size) {
         uint64_t next = db->file_bytes - u64_min(db->file_bytes - size, ENV_BACKGROUND_CHUNK_BYTES);
         yield_to_wal(tx);

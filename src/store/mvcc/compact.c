@@ -17,6 +17,7 @@
  * Invariants:
  * - I1: removal starts when no hold is below the target, and no such hold can be added later.
  * - I2: finishedCompactRev is written after all removals.
+ * - I3: no record that is visible at the target or later is removed.
  *
  * Limits per step: MVCC_STEP_KEYS visited, LIMIT_COMPACTION_BATCH removed, MVCC_STEP_BYTES read.
  * See storage-formats 6.4, 8 (C1-C4).
@@ -157,7 +158,8 @@ static void finish(struct mvcc_store *s)
     struct mvcc_compaction *c = &s->compaction;
     int64_t done = c->target;
     ensure(c->target >= 0);
-    ensure(c->is_scan_done); /* I2 */
+    ensure(c->is_scan_done && c->removals.len == 0); /* I2 */
+    ensure(done > s->finished_rev && done <= s->compact_rev);
     FAILPOINT(compactBeforeSetFinishedCompact);
     meta_put(s, SCHEMA_META_FINISHED_COMPACT, done);
     FAILPOINT(compactAfterSetFinishedCompact);
@@ -178,6 +180,11 @@ static bool key_compact(struct mvcc_store *s, struct keyindex_pos *pos, uint32_t
 {
     const struct keyrev *revs = keyview_revs(&pos->view);
     ensure(count <= removal_queue_capacity_left(&s->compaction.removals));
+    /* I3: the newest dropped revision is a deletion, or a later one replaces it by the target. */
+    int64_t target = s->compaction.target;
+    ensure(keyrev_is_tombstone(&revs[count - 1])
+               ? revs[count - 1].main < target
+               : count < pos->view.count && revs[count].main <= target);
     for (uint32_t i = 0; i < count; i++) {
         removal_queue_add(&s->compaction.removals, &revs[i]);
     }
