@@ -10,13 +10,13 @@
 #include "mvcc/txn.h"
 #include "mvcc/watch.h"
 #include "schema/compat_version.h"
+#include "script_requests.h"
 #include "test/lib/fake_backend.h"
 #include "wire/response.h"
 #include "wire/watch.h"
 
 enum {
     WATCHERS_MAX = 8,
-    OPS_MAX = 8, /* compares, and operations per branch */
     RESPONSE_BYTES_MAX = 4096,
     ITERATIONS_MAX = 100,
     ELECTION_TIMEOUT_MS = 1000,
@@ -94,132 +94,12 @@ static void print_response(struct buf *out, int64_t rev, const struct wire_op_re
     }
 }
 
-/* ---- requests ---- */
-
-static int64_t option(const struct script_cmd *cmd, const char *key)
-{
-    return script_number(cmd, script_value(cmd, key));
-}
-
-static int32_t choice(const struct script_cmd *cmd, const char *word, const char *const *words)
-{
-    for (int32_t i = 0; words[i] != NULL; i++) {
-        if (strcmp(words[i], word) == 0) {
-            return i;
-        }
-    }
-    script_fail(cmd, "unknown word %s", word);
-}
-
-static struct slice parse_end(struct store *s, const struct script_cmd *cmd, struct slice key)
-{
-    if (script_has(cmd, "prefix")) {
-        return wire_prefix_end(key, arena_alloc(&s->arena, key.len + 1));
-    }
-    return script_has(cmd, "end") ? slice_cstr(script_value(cmd, "end")) : SLICE_NULL;
-}
-
-static struct wire_range_req parse_get(struct store *s, const struct script_cmd *cmd)
-{
-    static const char *const targets[] = {"key", "version", "create", "mod", NULL};
-    struct slice key = slice_cstr(cmd->args[0].key);
-    struct wire_range_req req = {.key = key,
-                                 .range_end = parse_end(s, cmd, key),
-                                 .revision = option(cmd, "rev"),
-                                 .limit = option(cmd, "limit"),
-                                 .min_mod_revision = option(cmd, "min-mod"),
-                                 .keys_only = script_has(cmd, "keys-only"),
-                                 .count_only = script_has(cmd, "count-only")};
-    if (script_has(cmd, "sort")) {
-        req.sort_target = choice(cmd, script_value(cmd, "sort"), targets);
-        req.sort_order = script_has(cmd, "descend") ? WIRE_SORT_DESCEND : WIRE_SORT_ASCEND;
-    }
-    return req;
-}
-
-static struct wire_put_req parse_put(const struct script_cmd *cmd)
-{
-    return (struct wire_put_req){.key = slice_cstr(cmd->args[0].key),
-                                 .value = slice_cstr(cmd->args[1].key),
-                                 .lease = option(cmd, "lease"),
-                                 .prev_kv = script_has(cmd, "prev-kv"),
-                                 .ignore_lease = script_has(cmd, "ignore-lease")};
-}
-
-static struct wire_delete_req parse_del(struct store *s, const struct script_cmd *cmd)
-{
-    struct slice key = slice_cstr(cmd->args[0].key);
-    return (struct wire_delete_req){
-        .key = key, .range_end = parse_end(s, cmd, key), .prev_kv = script_has(cmd, "prev-kv")};
-}
-
-static struct wire_op parse_op(struct store *s, const struct script_cmd *txn, char *line)
-{
-    struct script_cmd cmd;
-    script_parse(txn, line, &cmd);
-    if (strcmp(cmd.name, "get") == 0 && cmd.arg_count >= 1) {
-        return (struct wire_op){.kind = WIRE_OP_RANGE, .range = parse_get(s, &cmd)};
-    }
-    if (strcmp(cmd.name, "put") == 0 && cmd.arg_count >= 2) {
-        return (struct wire_op){.kind = WIRE_OP_PUT, .put = parse_put(&cmd)};
-    }
-    if (strcmp(cmd.name, "del") == 0 && cmd.arg_count >= 1) {
-        return (struct wire_op){.kind = WIRE_OP_DELETE, .del = parse_del(s, &cmd)};
-    }
-    script_fail(&cmd, "expected get KEY, put KEY VALUE or del KEY");
-}
-
-/* Parses "TARGET(KEY) OPERATOR OPERAND". The result points into `line`. */
-static struct wire_compare parse_compare(const struct script_cmd *txn, char *line)
-{
-    enum { FIRST_OPERAND_FIELD = 4 }; /* the operand fields have the order of the targets */
-    static const char *const targets[] = {"version", "create", "mod", "value", "lease", NULL};
-    static const char *const results[] = {"=", ">", "<", "!=", NULL};
-    const char *target = strsep(&line, "(");
-    const char *key = strsep(&line, ")");
-    (void)strsep(&line, " ");
-    const char *result = strsep(&line, " ");
-    if (line == NULL) {
-        script_fail(txn, "expected a compare such as mod(a) = 2");
-    }
-    struct wire_compare c = {.target = choice(txn, target, targets),
-                             .result = choice(txn, result, results),
-                             .key = slice_cstr(key)};
-    c.operand_field = FIRST_OPERAND_FIELD + (uint32_t)c.target;
-    if (c.target == WIRE_COMPARE_VALUE) {
-        c.value = slice_cstr(line);
-    } else {
-        c.number = script_number(txn, line);
-    }
-    return c;
-}
-
-static struct wire_txn_req parse_txn(struct store *s, const struct script_cmd *cmd)
-{
-    struct wire_txn_req req = {.compares = arena_alloc(&s->arena, OPS_MAX * sizeof(*req.compares)),
-                               .success = arena_alloc(&s->arena, OPS_MAX * sizeof(*req.success)),
-                               .failure = arena_alloc(&s->arena, OPS_MAX * sizeof(*req.failure))};
-    char *rest = arena_strndup(&s->arena, cmd->input, strlen(cmd->input));
-    for (char *line = strsep(&rest, "\n"); line != NULL; line = strsep(&rest, "\n")) {
-        if (strncmp(line, "if ", 3) == 0 && req.compare_count < OPS_MAX) {
-            req.compares[req.compare_count++] = parse_compare(cmd, line + 3);
-        } else if (strncmp(line, "then ", 5) == 0 && req.success_count < OPS_MAX) {
-            req.success[req.success_count++] = parse_op(s, cmd, line + 5);
-        } else if (strncmp(line, "else ", 5) == 0 && req.failure_count < OPS_MAX) {
-            req.failure[req.failure_count++] = parse_op(s, cmd, line + 5);
-        } else {
-            script_fail(cmd, "expected at most %d lines each of if, then and else", OPS_MAX);
-        }
-    }
-    return req;
-}
-
 /* ---- key-value commands ---- */
 
 static void cmd_get(void *arg, const struct script_cmd *cmd, struct buf *out)
 {
     struct store *s = arg;
-    struct wire_range_req req = parse_get(s, cmd);
+    struct wire_range_req req = script_parse_get(&s->arena, cmd);
     struct wire_op_resp resp = {.kind = WIRE_OP_RANGE};
     struct mvcc_sink sink = {arena_alloc(&s->arena, RESPONSE_BYTES_MAX), 0, RESPONSE_BYTES_MAX};
     struct mvcc_plan plan;
@@ -235,7 +115,7 @@ static void cmd_get(void *arg, const struct script_cmd *cmd, struct buf *out)
 static void cmd_put(void *arg, const struct script_cmd *cmd, struct buf *out)
 {
     struct store *s = arg;
-    struct wire_put_req req = parse_put(cmd);
+    struct wire_put_req req = script_parse_put(cmd);
     struct wire_op_resp resp = {.kind = WIRE_OP_PUT};
     ensure(mvcc_prefetch_put(s->mvcc, &req, true, s->values) == 0);
     if (!print_error(out, mvcc_apply_put(s->mvcc, &req, s->values, &s->body))) {
@@ -247,7 +127,7 @@ static void cmd_put(void *arg, const struct script_cmd *cmd, struct buf *out)
 static void cmd_del(void *arg, const struct script_cmd *cmd, struct buf *out)
 {
     struct store *s = arg;
-    struct wire_delete_req req = parse_del(s, cmd);
+    struct wire_delete_req req = script_parse_del(&s->arena, cmd);
     struct wire_op_resp resp = {.kind = WIRE_OP_DELETE};
     ensure(mvcc_prefetch_delete(s->mvcc, &req, true, s->values) == 0);
     ensure(mvcc_apply_delete(s->mvcc, &req, s->values, &s->body) == 0);
@@ -258,11 +138,11 @@ static void cmd_del(void *arg, const struct script_cmd *cmd, struct buf *out)
 static void cmd_txn(void *arg, const struct script_cmd *cmd, struct buf *out)
 {
     struct store *s = arg;
-    struct wire_txn_req req = parse_txn(s, cmd);
+    struct wire_txn_req req = script_parse_txn(&s->arena, cmd);
     struct wire_txn_resp resp;
     int64_t rev;
     const struct compat_rules *rules = compat_rules(COMPAT_LATEST);
-    if (print_error(out, mvcc_txn_validate(&req, rules, OPS_MAX, &s->arena))) {
+    if (print_error(out, mvcc_txn_validate(&req, rules, SCRIPT_OPS_MAX, &s->arena))) {
         return;
     }
     ensure(mvcc_prefetch_txn(s->mvcc, &req, true, s->values) == 0);
@@ -409,8 +289,8 @@ static void cmd_watch(void *arg, const struct script_cmd *cmd, struct buf *out)
                                      .no_delete = script_has(cmd, "no-delete")}};
     (void)snprintf(c->name, sizeof(c->name), "%s", cmd->args[0].key);
     watch_stream_init(&c->stream, &ops);
-    watcher_add(s->watchable, &c->stream, &c->watcher, key, parse_end(s, cmd, key),
-                option(cmd, "rev"));
+    watcher_add(s->watchable, &c->stream, &c->watcher, key, script_parse_end(&s->arena, cmd, key),
+                script_option(cmd, "rev"));
 }
 
 static void cmd_cancel(void *arg, const struct script_cmd *cmd, struct buf *out)
@@ -452,7 +332,7 @@ static void cmd_grant(void *arg, const struct script_cmd *cmd, struct buf *out)
 {
     struct store *s = arg;
     int64_t ttl_s;
-    int err = lessor_grant(s->lessor, lease_id(cmd), option(cmd, "ttl"), s->now_ms, &ttl_s);
+    int err = lessor_grant(s->lessor, lease_id(cmd), script_option(cmd, "ttl"), s->now_ms, &ttl_s);
     if (!print_error(out, err)) {
         buf_printf(out, "rev=%" PRId64 " ttl=%" PRId64 "\n", mvcc_rev(s->mvcc), ttl_s);
     }
@@ -514,15 +394,15 @@ static void cmd_sleep(void *arg, const struct script_cmd *cmd, struct buf *out)
     struct store *s = arg;
     uint64_t end_ms = s->now_ms + 1000 * (uint64_t)script_number(cmd, cmd->args[0].key);
     while (s->now_ms < end_ms) {
-        int64_t expired[OPS_MAX];
-        struct lease_checkpoint due[OPS_MAX];
+        int64_t expired[SCRIPT_OPS_MAX];
+        struct lease_checkpoint due[SCRIPT_OPS_MAX];
         s->now_ms += LEASE_SCAN_MS;
-        size_t count = lessor_expired(s->lessor, s->now_ms, expired, OPS_MAX);
+        size_t count = lessor_expired(s->lessor, s->now_ms, expired, SCRIPT_OPS_MAX);
         for (size_t i = 0; i < count; i++) {
             buf_printf(out, "at %g s: propose to revoke lease %" PRId64 "\n",
                        (double)s->now_ms / 1000, expired[i]);
         }
-        count = lessor_checkpoints(s->lessor, s->now_ms, due, OPS_MAX);
+        count = lessor_checkpoints(s->lessor, s->now_ms, due, SCRIPT_OPS_MAX);
         for (size_t i = 0; i < count; i++) {
             buf_printf(out, "at %g s: ", (double)s->now_ms / 1000);
             checkpoint(s, due[i].id, due[i].remaining_ttl_s);

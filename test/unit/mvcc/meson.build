@@ -23,7 +23,7 @@ test('mvcc_db_read', executable('mvcc_db_read_test', 'db_read_test.c',
   env: ['BOLT_TEST_DATA=' + meson.project_source_root() / 'test/data/bolt'],
   protocol: 'exitcode', suite: 'unit')
 test('mvcc_golden', executable('mvcc_golden_test', 'golden_test.c',
-  files('../../lib/script.c', '../../lib/store_script.c', '../../lib/fake_backend.c'),
+  files('../../lib/script.c', '../../lib/script_requests.c', '../../lib/store_script.c', '../../lib/fake_backend.c'),
   c_args: '-DSOURCE_ROOT="' + meson.project_source_root() + '"',
   include_directories: include_directories('../..'),
   dependencies: [mvcc_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit')
