@@ -25,68 +25,272 @@ ARCH ?=
 .DEFAULT_GOAL := all
 .PHONY: all programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
 
-all: $(BUILD)/build.ninja
-	@ninja -C $(BUILD) -j $(JOBS)
-
-## programs build only the programs, without tests (half the time of all)
-programs: $(BUILD)/build.ninja
-	@ninja -C $(BUILD) -j $(JOBS) $(addprefix bin/,cairn cairnctl cairnutl etcd etcdctl etcdutl)
-
 help:
-	@sed -n 's/^## //p' Makefile
+	@sed -n 's/^### \(.*\)/\n\1/p; s/^## /  /p' Makefile | tail -n +2
 
-## all      build everything in build/, with the programs in build/bin/ (default)
-$(BUILD)/build.ninja: | deps
-	@meson setup $(BUILD) --prefix $(PREFIX) $(MESON_OPTS)
+### Start here
 
-## deps     install missing Debian packages (needs root or sudo)
-deps:
-	@tools/deps.sh build
-
-## run      run a single member on 127.0.0.1:2379, with data in ./default.etcd
+## run            run a single member on 127.0.0.1:2379, with data in ./default.etcd
 run:
 	@[ -e $(BUILD)/bin/cairn ] || echo "Building the programs; the first build takes about a minute on two cores." >&2
 	@$(MAKE) --no-print-directory programs
 	@echo "Starting a member on http://127.0.0.1:2379 (web console at /console); Ctrl-C stops it." >&2
 	@exec $(BUILD)/bin/cairn $(ARGS)
 
-## cluster  run three local members over TLS, with data and certificates in ./cluster.etcd
-cluster: programs
-	@tools/deps.sh cluster
-	@exec tools/cluster.py --build $(BUILD) $(ARGS)
-
-## test     run the unit tests, 50 simulator seeds and the basic end-to-end tests (a few minutes)
+## test           run the unit tests, 50 simulator seeds and the basic end-to-end tests (a few minutes)
 test:
 	@tools/deps.sh build test
 	@$(MAKE) --no-print-directory all
 	@tools/run_tests.py --build $(BUILD) --only test
 
-## test-all run what CI runs (.ci/run): test, then the slower suites (needs Go and root; about 45 minutes on two cores)
+## check          check formatting, layering, function length, READMEs, references and unused functions; run clang-tidy
+check:
+	@tools/deps.sh build check
+	@$(MAKE) --no-print-directory all
+	@tools/check.py --build $(BUILD)
+
+## cluster        run three local members over TLS, with data and certificates in ./cluster.etcd
+cluster: programs
+	@tools/deps.sh cluster
+	@exec tools/cluster.py --build $(BUILD) $(ARGS)
+
+## format         run clang-format over the tree
+format:
+	@git ls-files '*.c' '*.h' | xargs clang-format -i
+
+### Build
+
+## all            build everything in build/, with the programs in build/bin/ (default)
+all: $(BUILD)/build.ninja
+	@ninja -C $(BUILD) -j $(JOBS)
+
+## programs       build only the programs, without tests (half the time of all)
+programs: $(BUILD)/build.ninja
+	@ninja -C $(BUILD) -j $(JOBS) $(addprefix bin/,cairn cairnctl cairnutl etcd etcdctl etcdutl)
+
+## deps           install missing Debian packages (needs root or sudo)
+deps:
+	@tools/deps.sh build
+
+## clean          remove the build directories
+clean:
+	@rm -rf build build-whole build-static* build-asan build-asan-server build-tsan build-cov build-fuzz build-mutants
+
+### Test
+
+## test-all       run what CI runs (.ci/run): test, then the slower suites (needs Go and root; about 45 minutes on two cores)
 test-all:
 	@.ci/run
 
-test-rest: all
-	@tools/deps.sh build test-rest
-	@tools/run_tests.py --build $(BUILD) --only rest
-
-## nightly  run the suites that CI leaves out (needs Go and root; several hours); tools/run_tests.py --list names them
-nightly: all
-	@tools/deps.sh build nightly
-	@tools/run_tests.py --build $(BUILD) --only nightly
-
-## unit     run only the unit and crash tests
+## unit           run only the unit and crash tests
 unit: all
 	@tools/run_tests.py --build $(BUILD) --only unit,crash
 
-## e2e      run only the end-to-end tests; SLOW_MS=300 simulates a slow disk to expose timing-dependent tests
+## e2e            run only the end-to-end tests; SLOW_MS=300 simulates a slow disk to expose timing-dependent tests
 e2e: all
 	@tools/deps.sh test-rest
 	@$(if $(SLOW_MS),SLOW_DISK_SYNC_MS=$(SLOW_MS) LD_PRELOAD=$(abspath $(BUILD))/test/bench/libcairn_slow_disk.so) tools/run_tests.py --build $(BUILD) --only e2e-basic,e2e
 
-## systemd  run the commands of the how-to pages on machines booted with systemd (needs root; about 10 minutes)
+## interop        run migration, side-by-side and differential fuzz tests against etcd 3.5, 3.6 and 3.7 (needs Go)
+interop: all
+	@tools/deps.sh test-rest
+	@tools/run_tests.py --build $(BUILD) --only interop
+
+## conformance    run etcd's own e2e, common and robustness suites against the programs (needs Go; ARGS="TestCtlV3.*", --etcd)
+conformance: programs
+	@tools/deps.sh test
+	@test/conformance/run.py --build $(BUILD) $(ARGS)
+
+## systemd        run the commands of the how-to pages on machines booted with systemd (needs root; about 10 minutes)
 systemd: all
 	@tools/deps.sh cluster test
 	@tools/run_tests.py --build $(BUILD) --only systemd
+
+## containers     run the images under a real kubelet and containerd (needs root, Go and micromamba; about 10 minutes)
+.PHONY: containers
+containers: image
+	@tools/deps.sh containers
+	@tools/run_tests.py --build $(BUILD) --only containers
+
+## nightly        run the suites that CI leaves out (needs Go and root; several hours); tools/run_tests.py --list names them
+nightly: all
+	@tools/deps.sh build nightly
+	@tools/run_tests.py --build $(BUILD) --only nightly
+
+### Simulator and fault injection
+
+## sim            simulate a cluster with one seed: make sim SEED=7 [STEPS=100000] [SCENARIO=name]; trace in build/sim/trace.txt
+sim: all
+	@$(BUILD)/sim/simulator --seed $(SEED) $(if $(STEPS),--steps $(STEPS)) \
+	  $(if $(SCENARIO),--scenario $(SCENARIO)) --trace $(BUILD)/sim/trace.txt
+
+## sim-marathon   run simulator seeds on all cores for HOURS hours and print how to replay failures; SCENARIO=name,... selects scenarios
+sim-marathon: all
+	@tools/sim_marathon.py --build $(BUILD) --hours $(HOURS) --scenario "$(SCENARIO)"
+
+## sim-mutants    mutation testing: inject bugs one at a time; the simulator must detect each
+sim-mutants: all
+	@tools/sim_mutants.py $(ARGS)
+
+## sim-asan       check that simulator seeds run cleanly and give the same traces under ASan and UBSan
+sim-asan: all build-asan/build.ninja
+	@ninja -C build-asan -j $(JOBS) sim/simulator && tools/sim_determinism.py --build $(BUILD)
+
+## chaos          inject faults into a real cluster and check its history (needs root and Go): make chaos SEED=7 SECS=600 [MEMBERS=5] [ETCD_MEMBERS=1]
+.PHONY: chaos
+chaos: programs
+	@tools/deps.sh chaos
+	@go -C test/chaos build -o $(abspath $(BUILD))/chaos/chaos .
+	@$(if $(ETCD_MEMBERS),go -C test/interop/etcd-3.7 build -o $(abspath $(BUILD))/chaos/etcd go.etcd.io/etcd/server/v3)
+	@exec $(BUILD)/chaos/chaos -bin $(BUILD)/bin -etcd $(BUILD)/chaos/etcd -out $(BUILD)/chaos/$(SEED)-$$(date +%Y%m%d-%H%M%S) \
+	  -seed $(SEED) -duration $(SECS)s -members $(or $(MEMBERS),3) -etcd-members $(or $(ETCD_MEMBERS),0) -self-test $(ARGS)
+
+## corruption     inject 5,000 random database corruptions while peers lag; check for wrong data and divergence (ARGS="500 7": count, first seed)
+corruption: all
+	@$(BUILD)/test/unit/node/corruption_test $(or $(ARGS),5000)
+
+## backup-model   check 12,000 restores from tampered repositories against the full history (ARGS="WORLDS FIRST_SEED")
+backup-model: $(BUILD)/build.ninja
+	@ninja -C $(BUILD) -j $(JOBS) test/unit/backup/backup_model_test
+	@$(BUILD)/test/unit/backup/backup_model_test $(or $(ARGS),150)
+
+## swarm          measure a well-behaved client's latency among abusive clients (ARGS="--minutes 10 --seed 7 --how certificates")
+swarm: all
+	@tools/deps.sh build cluster
+	@python3 test/bench/abuse_soak.py --build $(BUILD) $(ARGS)
+
+## pki-soak       renew 30 s certificates 100 times and rotate the CAs under load, in 12 minutes (ARGS="--renewals 12 --validity 15")
+.PHONY: pki-soak
+pki-soak: programs
+	@python3 test/bench/pki_soak.py --build $(BUILD) $(ARGS)
+
+### Sanitizers, fuzzing and coverage
+
+## asan           run the unit tests, the crash tests, some simulator seeds and unusual clients under the address and undefined behavior sanitizers
+asan: all
+	@tools/deps.sh test
+	@tools/run_tests.py --build $(BUILD) --only asan,asan-server
+
+## tsan           run the unit tests and a server load test under the thread sanitizer
+tsan:
+	@tools/deps.sh build test
+	@tools/run_tests.py --build $(BUILD) --only tsan-unit,tsan
+
+## analyze        run check with clang-tidy's static analyzer too (about 20 minutes on two cores)
+analyze: all
+	@tools/deps.sh check
+	@tools/check.py --build $(BUILD) --analyze
+
+## fuzz           run a libFuzzer target for SECS seconds: make fuzz T=bolt_open SECS=600 (all targets without T)
+fuzz:
+	@tools/deps.sh build fuzz
+	@tools/fuzz.sh "$(T)" $(SECS)
+
+## fuzz-cost      run the cost fuzz targets (test/fuzz/cost.h), SECS seconds each
+fuzz-cost:
+	@tools/deps.sh build fuzz
+	@for t in cost_grpc cost_http1 cost_http2 cost_proxy; do tools/fuzz.sh $$t $(SECS) || exit 1; done
+
+## cov            report the line coverage of the unit tests (build-cov/coverage.txt)
+cov:
+	@tools/deps.sh build cov
+	@[ -f build-cov/build.ninja ] || meson setup build-cov -Db_coverage=true
+	@ninja -C build-cov -j $(JOBS) && tools/run_tests.py --build build-cov --only unit,crash && tools/cov.sh build-cov
+
+## cov-sim        report the simulator's coverage of raft, core, storage, auth and peer (build-cov/sim-coverage.txt)
+cov-sim:
+	@tools/deps.sh build
+	@[ -f build-cov/build.ninja ] || meson setup build-cov -Db_coverage=true
+	@ninja -C build-cov -j $(JOBS) sim/simulator && tools/sim_cov.py --build build-cov
+
+### Benchmarks
+
+## bench          compare throughput, latency, CPU and memory with etcd, in alternating runs (ARGS=--quick)
+bench: all whole
+	@tools/deps.sh build bench
+	@python3 test/bench/bench.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
+
+## instructions   count the server's instructions per put, get and transaction, by module (ARGS="--against OLD/bin/cairn")
+instructions: all
+	@tools/deps.sh build bench
+	@python3 test/bench/instructions.py --build $(BUILD) $(ARGS)
+
+## size           measure startup, memory and maintenance with 1, 10 and 100 million keys and with 100 GB (ARGS="--sizes 1M,10M")
+size: all whole
+	@tools/deps.sh build bench
+	@python3 test/bench/large_store.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
+
+## failover       compare with etcd how clients are affected when the leader is killed, partitioned, stopped or moved (ARGS="--runs 50")
+failover: all
+	@tools/deps.sh build cluster
+	@python3 test/bench/bench_failover.py --build $(BUILD) $(ARGS)
+
+## drill          disaster recovery drill: measure data loss (RPO) and recovery time (RTO) (ARGS="--runs 50 --jobs 10", --mib 2048)
+drill: all
+	@tools/deps.sh build cluster
+	@python3 test/bench/recovery_drill.py --build $(BUILD) $(ARGS)
+
+### Documentation
+
+## docs           build the documentation site in build/site/ and check its links (the first run downloads MkDocs from PyPI)
+docs:
+	@tools/deps.sh docs
+	@tools/docs.sh $(BUILD) build
+
+## docs-serve     serve the documentation, with search, on http://127.0.0.1:8000 (ARGS="-a 127.0.0.1:9000")
+docs-serve:
+	@tools/deps.sh docs
+	@exec tools/docs.sh $(BUILD) serve $(ARGS)
+
+## docs-reference regenerate docs/reference/ from the tables of flags, commands and metrics
+docs-reference: $(BUILD)/build.ninja
+	@ninja -C $(BUILD) -j $(JOBS) bin/cairn.1 src/programs/main/cairnctl.1 src/programs/main/cairnutl.1
+	@tools/docs_reference.py --build $(BUILD)
+
+### Install and release
+
+## install        install into $(DESTDIR)$(PREFIX); ETCD_NAMES=no omits etcd, etcdctl, etcdutl and the etcd.service alias
+install: $(BUILD)/build.ninja
+	@names=$(if $(filter no,$(ETCD_NAMES)),false,true); options=$(BUILD)/meson-info/intro-buildoptions.json; \
+	  { grep -qF '"name": "prefix", "value": "$(PREFIX)"' $$options && \
+	    grep -qF "\"name\": \"etcd_names\", \"value\": $$names" $$options; } || \
+	  meson configure $(BUILD) --prefix $(PREFIX) -Detcd_names=$$names # it may have been configured differently
+	@ninja -C $(BUILD) -j $(JOBS) installed
+	@DESTDIR=$(DESTDIR) meson install -C $(BUILD) --no-rebuild $(if $(DESTDIR),--destdir $(DESTDIR))
+
+## deb            build packages for this Debian release in build/deb/: cairn, cairn-client, cairn-etcd-compat
+deb:
+	@tools/deps.sh build deb
+	@tools/deb.sh $(BUILD)/deb
+
+## dist           build a tar file of static programs, with checksums, an SBOM and licenses, in build/dist/ (ARCH=arm64 cross-builds)
+dist:
+	@tools/deps.sh build dist
+	@$(if $(ARCH),tools/cross.sh,tools/dist.sh) $(BUILD)/dist $(ARCH)
+
+## image          build Cairn's OCI image and the replacements for etcd's images in build/dist/ (needs no daemon; ARCH=arm64 cross-builds)
+image: dist
+	@SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) tools/image.py $(BUILD)/dist
+
+## image-push     push the images for amd64 and arm64: make image-push REGISTRY=registry.example.com/cairn [IMAGES=build/release] [ARCHES=amd64]
+.PHONY: image-push
+image-push:
+	@tools/deps.sh push
+	@tools/image_push.py $(or $(IMAGES),$(BUILD)/dist) "$(REGISTRY)" $(if $(ARCHES),--arches "$(ARCHES)") $(ARGS)
+
+## release        build the packages, archives, images and checksums of a tag in build/release/ (TAG=v1.2.3, ARCHES="amd64 arm64")
+.PHONY: release
+release:
+	@tools/release.sh $(BUILD) "$(TAG)" $(ARCHES)
+
+# Internal targets.
+
+$(BUILD)/build.ninja: | deps
+	@meson setup $(BUILD) --prefix $(PREFIX) $(MESON_OPTS)
+
+test-rest: all
+	@tools/deps.sh build test-rest
+	@tools/run_tests.py --build $(BUILD) --only rest
 
 # The programs that tools/run_tests.py builds for its suites.
 reference-programs:
@@ -117,195 +321,9 @@ tsan-all: build-tsan/build.ninja
 fuzz-programs:
 	@tools/fuzz.sh --build-only
 
-## sim      simulate a cluster with one seed: make sim SEED=7 [STEPS=100000] [SCENARIO=name]; trace in build/sim/trace.txt
-sim: all
-	@$(BUILD)/sim/simulator --seed $(SEED) $(if $(STEPS),--steps $(STEPS)) \
-	  $(if $(SCENARIO),--scenario $(SCENARIO)) --trace $(BUILD)/sim/trace.txt
-
-## sim-marathon  run simulator seeds on all cores for HOURS hours and print how to replay failures; SCENARIO=name,... selects scenarios
-sim-marathon: all
-	@tools/sim_marathon.py --build $(BUILD) --hours $(HOURS) --scenario "$(SCENARIO)"
-
-## sim-mutants   mutation testing: inject bugs one at a time; the simulator must detect each
-sim-mutants: all
-	@tools/sim_mutants.py $(ARGS)
-
-## corruption  inject 5,000 random database corruptions while peers lag; check for wrong data and divergence (ARGS="500 7": count, first seed)
-corruption: all
-	@$(BUILD)/test/unit/node/corruption_test $(or $(ARGS),5000)
-
-## sim-asan  check that simulator seeds run cleanly and give the same traces under ASan and UBSan
-sim-asan: all build-asan/build.ninja
-	@ninja -C build-asan -j $(JOBS) sim/simulator && tools/sim_determinism.py --build $(BUILD)
-
-## check    check formatting, layering, function length, READMEs, references and unused functions; run clang-tidy
-check:
-	@tools/deps.sh build check
-	@$(MAKE) --no-print-directory all
-	@tools/check.py --build $(BUILD)
-
-## analyze  run check with clang-tidy's static analyzer too (about 20 minutes on two cores)
-analyze: all
-	@tools/deps.sh check
-	@tools/check.py --build $(BUILD) --analyze
-
-## format   run clang-format over the tree
-format:
-	@git ls-files '*.c' '*.h' | xargs clang-format -i
-
-## docs     build the documentation site in build/site/ and check its links (the first run downloads MkDocs from PyPI)
-docs:
-	@tools/deps.sh docs
-	@tools/docs.sh $(BUILD) build
-
-## docs-serve  serve the documentation, with search, on http://127.0.0.1:8000 (ARGS="-a 127.0.0.1:9000")
-docs-serve:
-	@tools/deps.sh docs
-	@exec tools/docs.sh $(BUILD) serve $(ARGS)
-
-## docs-reference  regenerate docs/reference/ from the tables of flags, commands and metrics
-docs-reference: $(BUILD)/build.ninja
-	@ninja -C $(BUILD) -j $(JOBS) bin/cairn.1 src/programs/main/cairnctl.1 src/programs/main/cairnutl.1
-	@tools/docs_reference.py --build $(BUILD)
-
-## bench    compare throughput, latency, CPU and memory with etcd, in alternating runs (ARGS=--quick)
-bench: all whole
-	@tools/deps.sh build bench
-	@python3 test/bench/bench.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
-
 # The server with link-time optimization, as the packages build it.
 whole: $(BUILD)-whole/build.ninja
 	@ninja -C $(BUILD)-whole -j $(JOBS) bin/cairn
 
 $(BUILD)-whole/build.ninja: | deps
 	@meson setup $(BUILD)-whole -Dtests=false -Dwhole_server=true
-
-## instructions  count the server's instructions per put, get and transaction, by module (ARGS="--against OLD/bin/cairn")
-instructions: all
-	@tools/deps.sh build bench
-	@python3 test/bench/instructions.py --build $(BUILD) $(ARGS)
-
-## size     measure startup, memory and maintenance with 1, 10 and 100 million keys and with 100 GB (ARGS="--sizes 1M,10M")
-size: all whole
-	@tools/deps.sh build bench
-	@python3 test/bench/large_store.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
-
-## drill    disaster recovery drill: measure data loss (RPO) and recovery time (RTO) (ARGS="--runs 50 --jobs 10", --mib 2048)
-drill: all
-	@tools/deps.sh build cluster
-	@python3 test/bench/recovery_drill.py --build $(BUILD) $(ARGS)
-
-## backup-model  check 12,000 restores from tampered repositories against the full history (ARGS="WORLDS FIRST_SEED")
-backup-model: $(BUILD)/build.ninja
-	@ninja -C $(BUILD) -j $(JOBS) test/unit/backup/backup_model_test
-	@$(BUILD)/test/unit/backup/backup_model_test $(or $(ARGS),150)
-
-## swarm    measure a well-behaved client's latency among abusive clients (ARGS="--minutes 10 --seed 7 --how certificates")
-swarm: all
-	@tools/deps.sh build cluster
-	@python3 test/bench/abuse_soak.py --build $(BUILD) $(ARGS)
-
-## chaos    inject faults into a real cluster and check its history (needs root and Go): make chaos SEED=7 SECS=600 [MEMBERS=5] [ETCD_MEMBERS=1]
-.PHONY: chaos
-chaos: programs
-	@tools/deps.sh chaos
-	@go -C test/chaos build -o $(abspath $(BUILD))/chaos/chaos .
-	@$(if $(ETCD_MEMBERS),go -C test/interop/etcd-3.7 build -o $(abspath $(BUILD))/chaos/etcd go.etcd.io/etcd/server/v3)
-	@exec $(BUILD)/chaos/chaos -bin $(BUILD)/bin -etcd $(BUILD)/chaos/etcd -out $(BUILD)/chaos/$(SEED)-$$(date +%Y%m%d-%H%M%S) \
-	  -seed $(SEED) -duration $(SECS)s -members $(or $(MEMBERS),3) -etcd-members $(or $(ETCD_MEMBERS),0) -self-test $(ARGS)
-
-## pki-soak  renew 30 s certificates 100 times and rotate the CAs under load, in 12 minutes (ARGS="--renewals 12 --validity 15")
-.PHONY: pki-soak
-pki-soak: programs
-	@python3 test/bench/pki_soak.py --build $(BUILD) $(ARGS)
-
-## failover  compare with etcd how clients are affected when the leader is killed, partitioned, stopped or moved (ARGS="--runs 50")
-failover: all
-	@tools/deps.sh build cluster
-	@python3 test/bench/bench_failover.py --build $(BUILD) $(ARGS)
-
-## fuzz     run a libFuzzer target for SECS seconds: make fuzz T=bolt_open SECS=600 (all targets without T)
-fuzz:
-	@tools/deps.sh build fuzz
-	@tools/fuzz.sh "$(T)" $(SECS)
-
-## fuzz-cost  run the cost fuzz targets (test/fuzz/cost.h), SECS seconds each
-fuzz-cost:
-	@tools/deps.sh build fuzz
-	@for t in cost_grpc cost_http1 cost_http2 cost_proxy; do tools/fuzz.sh $$t $(SECS) || exit 1; done
-
-## interop  run migration, side-by-side and differential fuzz tests against etcd 3.5, 3.6 and 3.7 (needs Go)
-interop: all
-	@tools/deps.sh test-rest
-	@tools/run_tests.py --build $(BUILD) --only interop
-
-## conformance  run etcd's own e2e, common and robustness suites against the programs (needs Go; ARGS="TestCtlV3.*", --etcd)
-conformance: programs
-	@tools/deps.sh test
-	@test/conformance/run.py --build $(BUILD) $(ARGS)
-
-## asan     run the unit tests, the crash tests, some simulator seeds and unusual clients under the address and undefined behavior sanitizers
-asan: all
-	@tools/deps.sh test
-	@tools/run_tests.py --build $(BUILD) --only asan,asan-server
-
-## tsan     run the unit tests and a server load test under the thread sanitizer
-tsan:
-	@tools/deps.sh build test
-	@tools/run_tests.py --build $(BUILD) --only tsan-unit,tsan
-
-## cov      report the line coverage of the unit tests (build-cov/coverage.txt)
-cov:
-	@tools/deps.sh build cov
-	@[ -f build-cov/build.ninja ] || meson setup build-cov -Db_coverage=true
-	@ninja -C build-cov -j $(JOBS) && tools/run_tests.py --build build-cov --only unit,crash && tools/cov.sh build-cov
-
-## cov-sim  report the simulator's coverage of raft, core, storage, auth and peer (build-cov/sim-coverage.txt)
-cov-sim:
-	@tools/deps.sh build
-	@[ -f build-cov/build.ninja ] || meson setup build-cov -Db_coverage=true
-	@ninja -C build-cov -j $(JOBS) sim/simulator && tools/sim_cov.py --build build-cov
-
-## install  install into $(DESTDIR)$(PREFIX); ETCD_NAMES=no omits etcd, etcdctl, etcdutl and the etcd.service alias
-install: $(BUILD)/build.ninja
-	@names=$(if $(filter no,$(ETCD_NAMES)),false,true); options=$(BUILD)/meson-info/intro-buildoptions.json; \
-	  { grep -qF '"name": "prefix", "value": "$(PREFIX)"' $$options && \
-	    grep -qF "\"name\": \"etcd_names\", \"value\": $$names" $$options; } || \
-	  meson configure $(BUILD) --prefix $(PREFIX) -Detcd_names=$$names # it may have been configured differently
-	@ninja -C $(BUILD) -j $(JOBS) installed
-	@DESTDIR=$(DESTDIR) meson install -C $(BUILD) --no-rebuild $(if $(DESTDIR),--destdir $(DESTDIR))
-
-## deb      build packages for this Debian release in build/deb/: cairn, cairn-client, cairn-etcd-compat
-deb:
-	@tools/deps.sh build deb
-	@tools/deb.sh $(BUILD)/deb
-
-## dist     build a tar file of static programs, with checksums, an SBOM and licenses, in build/dist/ (ARCH=arm64 cross-builds)
-dist:
-	@tools/deps.sh build dist
-	@$(if $(ARCH),tools/cross.sh,tools/dist.sh) $(BUILD)/dist $(ARCH)
-
-## image    build Cairn's OCI image and the replacements for etcd's images in build/dist/ (needs no daemon; ARCH=arm64 cross-builds)
-image: dist
-	@SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) tools/image.py $(BUILD)/dist
-
-## image-push  push the images for amd64 and arm64: make image-push REGISTRY=registry.example.com/cairn [IMAGES=build/release] [ARCHES=amd64]
-.PHONY: image-push
-image-push:
-	@tools/deps.sh push
-	@tools/image_push.py $(or $(IMAGES),$(BUILD)/dist) "$(REGISTRY)" $(if $(ARCHES),--arches "$(ARCHES)") $(ARGS)
-
-## containers  run the images under a real kubelet and containerd (needs root, Go and micromamba; about 10 minutes)
-.PHONY: containers
-containers: image
-	@tools/deps.sh containers
-	@tools/run_tests.py --build $(BUILD) --only containers
-
-## release  build the packages, archives, images and checksums of a tag in build/release/ (TAG=v1.2.3, ARCHES="amd64 arm64")
-.PHONY: release
-release:
-	@tools/release.sh $(BUILD) "$(TAG)" $(ARCHES)
-
-## clean    remove the build directories
-clean:
-	@rm -rf build build-whole build-static* build-asan build-asan-server build-tsan build-cov build-fuzz build-mutants
