@@ -145,11 +145,7 @@ static void auth_on_message(struct grpc_call *call, struct slice msg)
 
 /* ---- methods ---- */
 
-#define UNARY(n, message, cancel)                                                                  \
-    {                                                                                              \
-        .service = "etcdserverpb.Auth", .name = n, .kind = GRPC_KIND_UNARY,                        \
-        .on_start = service_on_start, .on_message = message, .on_cancel = cancel                   \
-    }
+#define UNARY(name, message, cancel) SERVICE_UNARY("etcdserverpb.Auth", name, message, cancel)
 #define PROPOSED(n) UNARY(n, auth_on_message, service_on_cancel)
 
 static const struct grpc_method auth_methods[] = {

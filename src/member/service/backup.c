@@ -45,12 +45,7 @@ static void on_message(struct grpc_call *call, struct slice msg)
 }
 
 static const struct grpc_method backup_methods[] = {
-    {.service = BACKUP_SERVICE,
-     .name = "Status",
-     .kind = GRPC_KIND_UNARY,
-     .on_start = service_on_start,
-     .on_message = on_message,
-     .on_cancel = service_on_cancel},
+    SERVICE_UNARY(BACKUP_SERVICE, "Status", on_message, service_on_cancel),
 };
 
 void backup_register(struct service *s, struct grpc_server *server)

@@ -266,11 +266,7 @@ static void promote_on_cancel(struct grpc_call *call, int err)
     }
 }
 
-#define UNARY(n, message, cancel)                                                                  \
-    {                                                                                              \
-        .service = "etcdserverpb.Cluster", .name = n, .kind = GRPC_KIND_UNARY,                     \
-        .on_start = service_on_start, .on_message = message, .on_cancel = cancel                   \
-    }
+#define UNARY(name, message, cancel) SERVICE_UNARY("etcdserverpb.Cluster", name, message, cancel)
 
 static const struct grpc_method cluster_methods[] = {
     UNARY("MemberAdd", add_on_message, service_on_cancel),

@@ -51,12 +51,7 @@ static void on_message(struct grpc_call *call, struct slice msg)
 }
 
 static const struct grpc_method methods[] = {
-    {.service = CONDITIONS_SERVICE,
-     .name = "Status",
-     .kind = GRPC_KIND_UNARY,
-     .on_start = service_on_start,
-     .on_message = on_message,
-     .on_cancel = service_on_cancel},
+    SERVICE_UNARY(CONDITIONS_SERVICE, "Status", on_message, service_on_cancel),
 };
 
 void conditions_register(struct service *s, struct grpc_server *server)

@@ -287,6 +287,12 @@ void require_leader_add(struct service *s, struct grpc_call *call, struct requir
                         void (*on_lost)(struct require_leader *w));
 /* Unregisters `w`, if it is registered. */
 void require_leader_remove(struct require_leader *w);
+/* A row of a method table, for a unary method that service_on_start admits. */
+#define SERVICE_UNARY(service_name, method_name, message_fn, cancel_fn)                            \
+    {                                                                                              \
+        .service = (service_name), .name = (method_name), .kind = GRPC_KIND_UNARY,                 \
+        .on_start = service_on_start, .on_message = (message_fn), .on_cancel = (cancel_fn)         \
+    }
 /* on_start of every method that reads a token (token_wait.c). Pauses the call until the token's
  * login is applied on this member. The wait ends with the call (grpc_call_on_finished). */
 void service_on_start(struct grpc_call *call);

@@ -345,18 +345,8 @@ void service_peer_lease(struct service *s, int64_t id, bool is_renewal, bool wan
 /* ---- methods ---- */
 
 static const struct grpc_method lease_methods[] = {
-    {.service = "etcdserverpb.Lease",
-     .name = "LeaseGrant",
-     .kind = GRPC_KIND_UNARY,
-     .on_start = service_on_start,
-     .on_message = grant_on_message,
-     .on_cancel = service_on_cancel},
-    {.service = "etcdserverpb.Lease",
-     .name = "LeaseRevoke",
-     .kind = GRPC_KIND_UNARY,
-     .on_start = service_on_start,
-     .on_message = revoke_on_message,
-     .on_cancel = service_on_cancel},
+    SERVICE_UNARY("etcdserverpb.Lease", "LeaseGrant", grant_on_message, service_on_cancel),
+    SERVICE_UNARY("etcdserverpb.Lease", "LeaseRevoke", revoke_on_message, service_on_cancel),
     {.service = "etcdserverpb.Lease",
      .name = "LeaseKeepAlive",
      .kind = GRPC_KIND_BIDI,
@@ -365,18 +355,8 @@ static const struct grpc_method lease_methods[] = {
      .on_half_close = keep_alive_on_half_close,
      .on_writable = keep_alive_on_writable,
      .on_cancel = keep_alive_on_cancel},
-    {.service = "etcdserverpb.Lease",
-     .name = "LeaseTimeToLive",
-     .kind = GRPC_KIND_UNARY,
-     .on_start = service_on_start,
-     .on_message = ttl_on_message,
-     .on_cancel = ttl_on_cancel},
-    {.service = "etcdserverpb.Lease",
-     .name = "LeaseLeases",
-     .kind = GRPC_KIND_UNARY,
-     .on_start = service_on_start,
-     .on_message = lease_list_on_message,
-     .on_cancel = lease_list_on_cancel},
+    SERVICE_UNARY("etcdserverpb.Lease", "LeaseTimeToLive", ttl_on_message, ttl_on_cancel),
+    SERVICE_UNARY("etcdserverpb.Lease", "LeaseLeases", lease_list_on_message, lease_list_on_cancel),
 };
 
 void lease_register(struct service *s, struct grpc_server *server)

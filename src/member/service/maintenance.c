@@ -251,11 +251,7 @@ static void defrag_on_message(struct grpc_call *call, struct slice msg)
     service_call_submit(sc);
 }
 
-#define UNARY(n, fn)                                                                               \
-    {                                                                                              \
-        .service = "etcdserverpb.Maintenance", .name = n, .kind = GRPC_KIND_UNARY,                 \
-        .on_start = service_on_start, .on_message = fn, .on_cancel = service_on_cancel             \
-    }
+#define UNARY(name, fn) SERVICE_UNARY("etcdserverpb.Maintenance", name, fn, service_on_cancel)
 
 static const struct grpc_method maintenance_methods[] = {
     UNARY("Alarm", alarm_on_message),

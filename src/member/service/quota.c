@@ -106,24 +106,9 @@ static void prefixes_on_message(struct grpc_call *call, struct slice msg)
 }
 
 static const struct grpc_method space_methods[] = {
-    {.service = SPACE_SERVICE,
-     .name = "Status",
-     .kind = GRPC_KIND_UNARY,
-     .on_start = service_on_start,
-     .on_message = status_on_message,
-     .on_cancel = service_on_cancel},
-    {.service = SPACE_SERVICE,
-     .name = "SetQuota",
-     .kind = GRPC_KIND_UNARY,
-     .on_start = service_on_start,
-     .on_message = quota_on_message,
-     .on_cancel = service_on_cancel},
-    {.service = SPACE_SERVICE,
-     .name = "Prefixes",
-     .kind = GRPC_KIND_UNARY,
-     .on_start = service_on_start,
-     .on_message = prefixes_on_message,
-     .on_cancel = service_on_cancel},
+    SERVICE_UNARY(SPACE_SERVICE, "Status", status_on_message, service_on_cancel),
+    SERVICE_UNARY(SPACE_SERVICE, "SetQuota", quota_on_message, service_on_cancel),
+    SERVICE_UNARY(SPACE_SERVICE, "Prefixes", prefixes_on_message, service_on_cancel),
 };
 
 void space_register(struct service *s, struct grpc_server *server)

@@ -126,12 +126,7 @@ static void look_on_message(struct grpc_call *call, struct slice msg)
 }
 
 static const struct grpc_method top_methods[] = {
-    {.service = TOP_SERVICE,
-     .name = "Look",
-     .kind = GRPC_KIND_UNARY,
-     .on_start = service_on_start,
-     .on_message = look_on_message,
-     .on_cancel = service_on_cancel},
+    SERVICE_UNARY(TOP_SERVICE, "Look", look_on_message, service_on_cancel),
 };
 
 void top_register(struct service *s, struct grpc_server *server)

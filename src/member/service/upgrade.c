@@ -102,18 +102,8 @@ static void raise_on_message(struct grpc_call *call, struct slice msg)
 }
 
 static const struct grpc_method upgrade_methods[] = {
-    {.service = UPGRADE_SERVICE,
-     .name = "Status",
-     .kind = GRPC_KIND_UNARY,
-     .on_start = service_on_start,
-     .on_message = status_on_message,
-     .on_cancel = service_on_cancel},
-    {.service = UPGRADE_SERVICE,
-     .name = "Raise",
-     .kind = GRPC_KIND_UNARY,
-     .on_start = service_on_start,
-     .on_message = raise_on_message,
-     .on_cancel = service_on_cancel},
+    SERVICE_UNARY(UPGRADE_SERVICE, "Status", status_on_message, service_on_cancel),
+    SERVICE_UNARY(UPGRADE_SERVICE, "Raise", raise_on_message, service_on_cancel),
 };
 
 void upgrade_register(struct service *s, struct grpc_server *server)

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Runs the golden scripts for authorization in test/data/auth. test/data/README.md has the commands.
+ * Runs the golden scripts for authorization in test/data/auth. test/data/README.md has the
+ * commands.
  */
 #include <setjmp.h>
 #include <stdarg.h>
