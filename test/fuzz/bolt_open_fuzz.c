@@ -8,7 +8,7 @@
  */
 #include "base/bytes.h"
 #include "base/hash.h"
-#include "bolt/bolt.h"
+#include "bolt/internal.h"
 #include "bolt/whole_file.h"
 #include "sim/disk.h"
 
