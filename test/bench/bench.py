@@ -6,7 +6,8 @@ rows by name or substring (--only 'put,list'), and --list prints the names. A fu
 --quick takes three minutes.
 
 The reference is etcd 3.7 if Go or CAIRN_REFERENCE provides it, and Debian's etcd otherwise. Its version is printed.
-The load comes from cairn_load (load.c), with h2load (package nghttp2-client) as a cross-check.
+The load comes from cairn_load (load.c), with h2load (package nghttp2-client) as a cross-check. The rows "kube:" and
+"etcd benchmark:" use the official Go client and need Go; --only kube: --quick is their short form.
 
 Single-client rows measure latency, and any other busy process would delay each wake-up by a scheduler tick. In those
 rows the servers and the generator therefore run at real-time priority, if permitted (--rt never|single|always).
@@ -32,6 +33,7 @@ sys.path.insert(0, str(HERE.parent / 'interop'))
 sys.path.insert(0, str(HERE.parent / 'e2e'))
 import bench_abuse  # noqa: E402
 import bench_backup  # noqa: E402
+import bench_kube  # noqa: E402
 import bench_size  # noqa: E402
 import bench_space  # noqa: E402
 import bench_usage  # noqa: E402
@@ -349,14 +351,14 @@ class Bench:
                 shutil.rmtree(m.data_dir, ignore_errors=True)
         self.start(binaries)
 
-    def start_group(self, binaries, size, is_tls):
+    def start_group(self, binaries, size, is_tls, name='rows'):
         """Stops the current servers and starts one cluster per binary."""
         for server in self.servers.values():
             for m in members_of(server):
                 m.stop()
         self.servers = {}
         for label, binary in binaries.items():
-            t = self.t.part(f'{label}-{size}{"-tls" if is_tls else ""}')
+            t = self.t.part(f'{name}-{label}-{size}{"-tls" if is_tls else ""}')
             self.servers[label] = Cluster(t, size, is_tls=is_tls, binary=str(binary),
                                         args=['--log-level', 'warn', '--quota-backend-bytes', str(QUOTA)]).start()
 
@@ -507,7 +509,7 @@ def options():
 
 
 def all_names():
-    others = (bench_size, bench_watch, bench_backup, bench_space, bench_abuse, bench_usage)
+    others = (bench_kube, bench_size, bench_watch, bench_backup, bench_space, bench_abuse, bench_usage)
     return [r.name for r in ROWS] + [name for kind in others for name in kind.names()]
 
 
@@ -558,6 +560,8 @@ def main():
         for row in large:
             bench.row(row)
         bench.group_rows(binaries, rows)
+        if kube_rows := chosen_names(args, bench_kube.names()):
+            bench_kube.run(bench, sys.modules[__name__], binaries, kube_rows)
         if size_rows:
             bench_size.run(bench, sys.modules[__name__], binaries, size_rows)
         if watch_rows:
