@@ -17,16 +17,13 @@ static void fuzz_status(struct slice in)
     struct buf again = BUF_INIT;
     size_t count = 1;
     int64_t revision;
-    struct arena arena;
-    arena_init(&arena, 0);
     if (backup_report_decode(in, &reports[0]) == 0 ||
-        backup_status_decode(in, &arena, reports, ARRAY_LEN(reports), &count, &revision) == 0) {
+        backup_status_decode(in, reports, ARRAY_LEN(reports), &count, &revision) == 0) {
         backup_status_evaluate(reports, count, true, &status);
         ensure(status.uploader != NULL || status.severity == BACKUP_CRITICAL);
         backup_status_encode(&status, &again);
     }
     buf_deinit(&again);
-    arena_deinit(&arena);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

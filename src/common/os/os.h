@@ -303,7 +303,9 @@ struct os_exit {
     bool has_core;
 };
 
-/* Like os_spawn_wait, but does not wait. Call os_child_try_wait on each SIGCHLD. */
+/* Starts argv[0], searching PATH. `env_extra` is NULL or a NULL-terminated array of "K=V" strings
+ * that override the environment. The child reads /dev/null and inherits stdout and stderr. Call
+ * os_child_wait, or os_child_try_wait on each SIGCHLD. */
 MUST_USE int os_spawn(char *const argv[], const char *const env_extra[], int *out_pid);
 /* Blocks until the child exits, and reaps it. */
 MUST_USE int os_child_wait(int pid, struct os_exit *out);

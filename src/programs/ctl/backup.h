@@ -36,7 +36,6 @@ struct ctl_backup {
     struct ctl_backup_source main; /* if its client is NULL, default_client is used */
     struct ctl_backup_source direct[RAFT_MEMBERS_MAX];
     size_t direct_count;
-    struct arena arena; /* the texts of `reports`; reset by each poll */
     struct backup_report reports[RAFT_MEMBERS_MAX + 1];
 };
 

@@ -19,7 +19,6 @@ struct ctl_backup *ctl_backup_create(struct ctl *c, struct client *client, bool 
     b->c = c;
     b->default_client = client;
     b->can_search = can_search;
-    arena_init(&b->arena, 0);
     return b;
 }
 
@@ -38,7 +37,6 @@ void ctl_backup_destroy(struct ctl_backup *b)
     for (size_t i = 0; i < b->direct_count; i++) {
         source_close(&b->direct[i]);
     }
-    arena_deinit(&b->arena);
     mem_free(b);
 }
 
@@ -81,8 +79,8 @@ static bool lacks_status(const struct ctl *c)
 static bool is_reply_from_0_2(struct ctl_backup *b)
 {
     size_t count;
-    return backup_status_decode(buf_slice(&b->main.reply), &b->arena, b->reports,
-                                ARRAY_LEN(b->reports), &count, &b->cluster_revision) == 0 &&
+    return backup_status_decode(buf_slice(&b->main.reply), b->reports, ARRAY_LEN(b->reports),
+                                &count, &b->cluster_revision) == 0 &&
            ctl_backup_is_from_0_2(b);
 }
 
@@ -165,12 +163,12 @@ static struct ctl_backup_source *direct_source(struct ctl_backup *b, uint64_t id
     return s;
 }
 
-static void use_own_report(struct ctl_backup *b, struct slice reply, struct backup_report *r)
+static void use_own_report(struct slice reply, struct backup_report *r)
 {
     struct backup_report *all = mem_alloc_array(RAFT_MEMBERS_MAX + 1, sizeof(*all));
     size_t count;
     int64_t revision;
-    if (backup_status_decode(reply, &b->arena, all, RAFT_MEMBERS_MAX + 1, &count, &revision) == 0) {
+    if (backup_status_decode(reply, all, RAFT_MEMBERS_MAX + 1, &count, &revision) == 0) {
         bool is_old_uploader = all[0].interval_ms == 0 && all[0].state.is_uploading;
         if (all[0].state.member_id == r->state.member_id || is_old_uploader) {
             *r = all[0];
@@ -186,7 +184,7 @@ static void poll_directly(struct ctl_backup *b, struct backup_report *r, struct 
     if (s == NULL || s->client == NULL) {
         /* The placeholder stays. */
     } else if (call_status(b->c, s->client, request, &s->reply) == 0) {
-        use_own_report(b, buf_slice(&s->reply), r);
+        use_own_report(buf_slice(&s->reply), r);
     } else if (lacks_status(b->c)) {
         r->problems = 0;
         backup_report_add(r, BACKUP_PROBLEM_NOT_CONFIGURED, SLICE_NULL);
@@ -202,11 +200,10 @@ int ctl_backup_poll(struct ctl_backup *b, bool with_revision, uint64_t requests)
 {
     struct buf request = BUF_INIT;
     size_t count = 0;
-    arena_reset(&b->arena);
     wire_append_u64(&request, 1, with_revision);
     wire_append_u64(&request, 2, requests);
     int rc = poll_main(b, buf_slice(&request));
-    if (rc == 0 && backup_status_decode(buf_slice(&b->main.reply), &b->arena, b->reports,
+    if (rc == 0 && backup_status_decode(buf_slice(&b->main.reply), b->reports,
                                         ARRAY_LEN(b->reports), &count, &b->cluster_revision) != 0) {
         rc = ctl_bad_reply(b->c, ERR_MALFORMED);
     }

@@ -51,20 +51,17 @@ static void expect(const char *want, enum backup_severity severity)
     struct buf wire = BUF_INIT, got = BUF_INIT;
     size_t count;
     int64_t revision;
-    struct arena arena;
-    arena_init(&arena, 0);
     backup_status_evaluate(reports, MEMBERS, false, &s);
     describe(&s, &got);
     assert_string_equal(buf_cstr(&got), want);
     backup_status_encode(&s, &wire);
-    assert_int_equal(
-        backup_status_decode(buf_slice(&wire), &arena, decoded, MEMBERS, &count, &revision), 0);
+    assert_int_equal(backup_status_decode(buf_slice(&wire), decoded, MEMBERS, &count, &revision),
+                     0);
     backup_status_evaluate(decoded, count, false, &s);
     buf_clear(&got);
     describe(&s, &got);
     assert_string_equal(buf_cstr(&got), want);
     assert_int_equal(s.severity, severity);
-    arena_deinit(&arena);
     buf_deinit(&wire);
     buf_deinit(&got);
     make_healthy();
@@ -170,21 +167,22 @@ static void status_survives_invalid_utf8(void **state)
     struct backup_status s;
     struct backup_report decoded[MEMBERS];
     struct buf wire = BUF_INIT;
-    struct arena arena;
     size_t count;
     int64_t revision;
-    arena_init(&arena, 0);
     make_healthy();
     reports[0].url = SLICE_LIT("file:///\xff");
     backup_report_add(&reports[0], BACKUP_PROBLEM_NO_ACCESS, SLICE_LIT("caf\xc3"));
     backup_status_evaluate(reports, MEMBERS, false, &s);
     backup_status_encode(&s, &wire);
-    assert_int_equal(
-        backup_status_decode(buf_slice(&wire), &arena, decoded, MEMBERS, &count, &revision), 0);
+    assert_int_equal(backup_status_decode(buf_slice(&wire), decoded, MEMBERS, &count, &revision),
+                     0);
     assert_true(slice_equal(decoded[0].url, reports[0].url));
     assert_true(slice_equal_cstr(decoded[0].details[BACKUP_PROBLEM_NO_ACCESS], "caf\xc3"));
+    /* Version 0.2.0 sends the repository's name as it is. */
+    assert_int_equal(
+        backup_status_decode(SLICE_LIT("\x0a\x01\xe9"), decoded, MEMBERS, &count, &revision), 0);
+    assert_true(slice_equal_cstr(decoded[0].url, "\xe9"));
     buf_deinit(&wire);
-    arena_deinit(&arena);
 }
 
 int main(void)

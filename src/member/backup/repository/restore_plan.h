@@ -9,7 +9,7 @@
  *                                    ^ in part
  *
  * Names are only an index. A plan rejects what is certainly missing before anything is downloaded;
- * backup/seal and backup/chain verify the rest. `latest` means the highest revision that any name
+ * seal.h and chain.h verify the rest. `latest` means the highest revision that any name
  * claims, so a gap is an error and does not select an earlier point.
  *
  * Lists and plans own their arrays.

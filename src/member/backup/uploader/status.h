@@ -17,7 +17,6 @@
 #define BACKUP_UPLOADER_STATUS_H
 
 #include "backup/repository/types.h"
-#include "base/arena.h"
 
 enum { BACKUP_DETAIL_BYTES = 512, BACKUP_REPORT_BYTES_MAX = 32768, BACKUP_FINDINGS_MAX = 128 };
 /* The status is green only while the lag is at most this many upload intervals. */
@@ -165,10 +164,10 @@ void backup_finding_text(const struct backup_finding *f, struct buf *out);
 
 /* Appends cairnpb.BackupStatusResponse, without the cluster's revision. */
 void backup_status_encode(const struct backup_status *s, struct buf *out);
-/* Decodes up to `max` reports (at least one) from that message, also from the 0.2.0 form.  Their
- * texts are allocated in `a`.  *out_revision is the cluster's revision, or 0. Returns ERR_MALFORMED
- * if the message is invalid or has more than `max` reports. */
-MUST_USE int backup_status_decode(struct slice in, struct arena *a, struct backup_report *out,
-                                  size_t max, size_t *out_count, int64_t *out_revision);
+/* Decodes up to `max` reports (at least one) from that message, also from the 0.2.0 form.  They
+ * borrow from `in`.  *out_revision is the cluster's revision, or 0. Returns ERR_MALFORMED if the
+ * message is invalid or has more than `max` reports. */
+MUST_USE int backup_status_decode(struct slice in, struct backup_report *out, size_t max,
+                                  size_t *out_count, int64_t *out_revision);
 
 #endif

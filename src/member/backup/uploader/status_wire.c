@@ -267,7 +267,7 @@ void backup_status_encode(const struct backup_status *s, struct buf *out)
 }
 
 /* A 0.2.0 member sends only a summary of the uploader's state. */
-static int old_status_decode(const Cairnpb__BackupStatusResponse *m, struct backup_report *out)
+static int old_status_decode(const Cairnpb__BackupStatusFields *m, struct backup_report *out)
 {
     if (!is_revision(m->revision) || !is_time(m->point_s) || !is_time(m->verified_s) ||
         m->verified_result > BACKUP_INTACT) {
@@ -275,7 +275,7 @@ static int old_status_decode(const Cairnpb__BackupStatusResponse *m, struct back
     }
     *out = (struct backup_report){
         .state = {.member_id = 1,
-                  .is_uploading = m->uploader[0] != '\0',
+                  .is_uploading = m->uploader.len > 0,
                   .timeline = (uint32_t)m->timeline,
                   .revision = m->revision,
                   .point_s = m->point_s,
@@ -285,23 +285,26 @@ static int old_status_decode(const Cairnpb__BackupStatusResponse *m, struct back
                                    (enum backup_verify_outcome)m->verified_result},
                   .pieces = (uint32_t)m->pieces,
                   .pieces_total = (uint32_t)m->pieces_of},
-        .name = slice_cstr(m->uploader),
-        .url = slice_cstr(m->repository),
+        .name = wire_pb_slice(m->uploader),
+        .url = wire_pb_slice(m->repository),
     };
     out->observed = old_observation(&out->state);
     return 0;
 }
 
-int backup_status_decode(struct slice in, struct arena *a, struct backup_report *out, size_t max,
-                         size_t *out_count, int64_t *out_revision)
+int backup_status_decode(struct slice in, struct backup_report *out, size_t max, size_t *out_count,
+                         int64_t *out_revision)
 {
-    Cairnpb__BackupStatusResponse m;
+    Cairnpb__BackupStatusFields m;
+    struct arena a;
     ensure(max > 0);
-    if (wire_pb_unpack(&cairnpb__backup_status_response__descriptor, in, a, &m.base) != 0 ||
-        m.n_reports > max) {
-        return ERR_MALFORMED;
+    arena_init(&a, 0);
+    int err = wire_pb_unpack_borrowed(&cairnpb__backup_status_fields__descriptor, in, &a, &m.base);
+    if (err != 0 || m.n_reports > max) {
+        err = ERR_MALFORMED;
+    } else if (m.n_reports == 0) {
+        err = old_status_decode(&m, &out[0]);
     }
-    int err = m.n_reports == 0 ? old_status_decode(&m, &out[0]) : 0;
     for (size_t i = 0; err == 0 && i < m.n_reports; i++) {
         err = backup_report_decode(wire_pb_slice(m.reports[i]), &out[i]);
     }
@@ -309,5 +312,6 @@ int backup_status_decode(struct slice in, struct arena *a, struct backup_report 
         *out_count = m.n_reports == 0 ? 1 : m.n_reports;
         *out_revision = m.cluster_revision;
     }
+    arena_deinit(&a);
     return err;
 }
