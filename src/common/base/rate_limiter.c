@@ -2,6 +2,7 @@
 #include "base/rate_limiter.h"
 
 #include "base/assert.h"
+#include "base/bytes.h"
 
 enum {
     MS_PER_S = 1000,
@@ -13,9 +14,9 @@ enum {
 
 void rate_limiter_init(struct rate_limiter *p, uint64_t requested_max)
 {
-    uint64_t max_rate =
-        requested_max < RATE_LIMITER_MIN_BYTES ? RATE_LIMITER_MIN_BYTES : requested_max;
-    *p = (struct rate_limiter){.max_rate = max_rate};
+    uint64_t max_rate = requested_max == 0 ? RATE_LIMITER_MAX_BYTES
+                                           : u64_max(requested_max, RATE_LIMITER_MIN_BYTES);
+    *p = (struct rate_limiter){.max_rate = max_rate, .has_fixed_max = requested_max != 0};
     p->rate = max_rate < RATE_LIMITER_INITIAL_BYTES ? max_rate : RATE_LIMITER_INITIAL_BYTES;
 }
 
@@ -61,7 +62,8 @@ static void adjust_rate(struct rate_limiter *p, uint64_t elapsed_ms)
 {
     /* no background I/O ran, so it caused no slowdown */
     bool was_idle = elapsed_ms > RATE_LIMITER_IDLE_MS;
-    bool is_congested = (is_sync_slow(p) || p->has_slow_loop) && !was_idle;
+    bool delayed_client = p->has_slow_loop && p->client_ms >= p->step_ms;
+    bool is_congested = (is_sync_slow(p) || delayed_client) && !was_idle;
     p->client_write_rate =
         moving_average(p->client_write_rate, p->written * MS_PER_S / elapsed_ms, EWMA_DIVISOR_IDLE);
     if (is_congested) {
@@ -118,10 +120,15 @@ static void refill(struct rate_limiter *p, uint64_t now_ms)
     }
 }
 
+bool rate_limiter_is_off(const struct rate_limiter *p, uint64_t now_ms)
+{
+    return p != NULL && !p->has_fixed_max && now_ms >= p->client_ms + RATE_LIMITER_IDLE_MS;
+}
+
 uint64_t rate_limiter_request(struct rate_limiter *p, enum rate_limiter_user user, uint64_t want,
                               uint64_t item_bytes, uint64_t now_ms)
 {
-    if (p == NULL) {
+    if (p == NULL || rate_limiter_is_off(p, now_ms)) {
         return want;
     }
     ensure(user < RATE_LIMITER_USERS);

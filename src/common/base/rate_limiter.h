@@ -8,7 +8,7 @@
  *
  * All users share one token bucket, whose rate is adjusted every RATE_LIMITER_STEP_MS:
  * - It is halved if WAL fsync latency exceeded 1.5 times its baseline, or if an event loop
- *   iteration was slow.
+ *   iteration was slow while a client was active.
  * - Otherwise it grows by 10 % if a request could not be granted in full.
  * - It never falls below a floor that lets maintenance keep up. The floor is the largest of
  *   RATE_LIMITER_MIN_BYTES, twice the client write rate (all writes eventually become garbage), and
@@ -17,9 +17,12 @@
  * Each active user receives three quarters of what the users before it leave, and the last one
  * receives the rest.
  *
+ * A member without a request or a log entry for RATE_LIMITER_IDLE_MS has no client to protect. Its
+ * background I/O is not limited at all, unless the operator has set a maximum.
+ *
  * Invariants:
  * - P1 A user that keeps requesting receives a share of the budget within RATE_LIMITER_STEP_MS.
- * - P2 No second grants more than the maximum rate plus one step's worth per user.
+ * - P2 While limited, no second grants more than the maximum rate plus one step's worth per user.
  *
  * The limiter is deterministic. Thread: main.
  * See docs/internals/storage.md; test/unit/base/rate_limiter_test.c.
@@ -33,7 +36,7 @@
 
 enum {
     RATE_LIMITER_STEP_MS = 100,
-    RATE_LIMITER_IDLE_MS = 1000,       /* a user with no request for this long is inactive */
+    RATE_LIMITER_IDLE_MS = 1000, /* after this long, a user or the clients count as inactive */
     RATE_LIMITER_MAX_BYTES = 64 << 20, /* default maximum, per second: --background-io-mb */
     RATE_LIMITER_MIN_BYTES = 1 << 20,
     RATE_LIMITER_INITIAL_BYTES = 4 << 20, /* initial rate, per second */
@@ -56,6 +59,8 @@ enum rate_limiter_user {
 struct rate_limiter {
     uint64_t max_rate; /* bytes per second, like `rate` */
     uint64_t rate;
+    bool has_fixed_max; /* max_rate applies without clients too */
+    uint64_t client_ms; /* time of the last request or log entry */
     uint64_t now_ms;
     uint64_t step_ms; /* time of the last rate adjustment */
     struct {
@@ -76,7 +81,7 @@ struct rate_limiter {
 };
 
 /* Initializes the limiter. `requested_max` is in bytes per second and is raised to at least
- * RATE_LIMITER_MIN_BYTES. */
+ * RATE_LIMITER_MIN_BYTES. 0 selects RATE_LIMITER_MAX_BYTES, and no limit without clients. */
 void rate_limiter_init(struct rate_limiter *p, uint64_t requested_max);
 
 /* Requests budget for `want` items of `item_bytes` each (more than 0). `now_ms` is the monotonic
@@ -90,6 +95,15 @@ uint64_t rate_limiter_request(struct rate_limiter *p, enum rate_limiter_user use
 /* Returns granted bytes that were not used. `p` may be NULL. */
 void rate_limiter_refund(struct rate_limiter *p, enum rate_limiter_user user, uint64_t bytes);
 
+/* Returns true if nothing is limited at `now_ms`, because no client is active. False if `p` is
+ * NULL. */
+bool rate_limiter_is_off(const struct rate_limiter *p, uint64_t now_ms);
+
+/* Records a request, or a log entry from any member. */
+static inline void rate_limiter_on_client(struct rate_limiter *p, uint64_t now_ms)
+{
+    p->client_ms = now_ms;
+}
 /* Records a WAL sync that took `ns` nanoseconds. */
 void rate_limiter_on_wal_sync(struct rate_limiter *p, uint64_t ns);
 /* Records an event loop iteration that took `ns` nanoseconds. */

@@ -358,8 +358,7 @@ int driver_open(const struct driver_config *config, struct driver **out, struct 
     list_init(&d->log.appends);
     list_init(&d->jobs);
     list_init(&d->old_dbs);
-    rate_limiter_init(&d->limiter, config->background_io_bytes != 0 ? config->background_io_bytes
-                                                                    : RATE_LIMITER_MAX_BYTES);
+    rate_limiter_init(&d->limiter, config->background_io_bytes);
     driver_watch_init(d);
     driver_scrub_init(d);
     int err = boot_open(d, error);
@@ -401,6 +400,7 @@ void driver_submit(struct driver *d, struct core_request *r)
     r->submitted_ns = driver_now_ns(d);
     const struct core_event ev = {
         .type = CORE_EV_REQUEST, .now_ms = r->submitted_ns / NS_PER_MS, .request = r};
+    rate_limiter_on_client(&d->limiter, ev.now_ms);
     (void)step(d, &ev);
 }
 

@@ -365,6 +365,9 @@ void driver_wal_start(struct driver *d)
     LIST_FOREACH (&d->appends, n) {
         list_remove(n);
         list_push_back(&l->appends, n);
+        if (LIST_ENTRY(n, struct replica_append, node)->entry_count > 0) {
+            rate_limiter_on_client(&d->limiter, env_mono_ms(d->env));
+        }
     }
     /* this job writes the deferred appends too */
     d->env->exec->ops->timer_stop(d->env->exec, &d->lazy_flush);

@@ -82,18 +82,24 @@ static bool hash_step(struct state_machine *m, struct mvcc_hash **out_hash)
     return false;
 }
 
-static void run_slice(struct state_machine *m)
+/* Returns true if the next slice is due at once. No timer would wake the member for it. */
+static bool run_slice(struct state_machine *m)
 {
     ensure(!m->is_frozen);
     if (m->now_ms < m->compaction.next_slice_ms ||
         backend_compaction_must_wait(m->generation->backend)) {
-        return;
+        return false;
     }
     struct rate_limiter *rate_limiter = m->generation->options->rate_limiter;
     /* Keep the configured records per second, but in shorter slices. */
     uint32_t records = m->config.compaction_batch < SLICE_RECORDS_MAX ? m->config.compaction_batch
                                                                       : SLICE_RECORDS_MAX;
     uint64_t pause_ms = m->config.compaction_sleep_ms * records / m->config.compaction_batch;
+    bool is_unpaced = m->config.compaction_sleep_ms <= LIMIT_COMPACTION_SLEEP_MS &&
+                      rate_limiter_is_off(rate_limiter, m->now_ms);
+    if (is_unpaced) {
+        pause_ms = 0; /* the default pause only leaves time for clients */
+    }
     uint64_t bytes =
         MVCC_LEAF_BYTES * rate_limiter_request(rate_limiter, RATE_LIMITER_COMPACTION,
                                                SLICE_LEAVES_MAX, MVCC_LEAF_BYTES, m->now_ms);
@@ -104,7 +110,11 @@ static void run_slice(struct state_machine *m)
         rate_limiter_refund(rate_limiter, RATE_LIMITER_COMPACTION, bytes);
     }
     state_machine_seal(m);
+    if (is_unpaced && backend_compaction_must_wait(m->generation->backend)) {
+        state_machine_commit_soon(m);
+    }
     m->compaction.next_slice_ms = m->now_ms + pause_ms;
+    return pause_ms == 0;
 }
 
 bool state_machine_compact_step(struct state_machine *m, struct mvcc_hash **out_hash)
@@ -115,11 +125,7 @@ bool state_machine_compact_step(struct state_machine *m, struct mvcc_hash **out_
     }
     switch (mvcc_compact_state(m->generation->store)) {
     case MVCC_COMPACT_HASH: return hash_step(m, out_hash);
-    case MVCC_COMPACT_RUN:
-        if (!state_machine_index_blocks_compaction(m)) {
-            run_slice(m);
-        }
-        break;
+    case MVCC_COMPACT_RUN: return !state_machine_index_blocks_compaction(m) && run_slice(m);
     case MVCC_COMPACT_IDLE:
     case MVCC_COMPACT_BLOCKED: break;
     }

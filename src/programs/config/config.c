@@ -633,7 +633,9 @@ static void build_driver(const struct config *c, struct driver_config *d)
         .compaction_sleep_ms = flag_int(f, FLAG_ID_COMPACTION_SLEEP_INTERVAL) > 0
                                    ? flag_ms(f, FLAG_ID_COMPACTION_SLEEP_INTERVAL)
                                    : LIMIT_COMPACTION_SLEEP_MS,
-        .background_io_bytes = flag_uint(f, FLAG_ID_BACKGROUND_IO_MB) << 20,
+        .background_io_bytes = flag_is_given(f, FLAG_ID_BACKGROUND_IO_MB)
+                                   ? flag_uint(f, FLAG_ID_BACKGROUND_IO_MB) << 20
+                                   : 0,
         .page_cache_bytes = page_cache_size(f),
         .scrub_ms = flag_uint(f, FLAG_ID_SCRUB_DAYS) * 24 * 3600 * 1000,
         .index_bytes_min = flag_uint(f, FLAG_ID_INDEX_FILE_MB) > 0

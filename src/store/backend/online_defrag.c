@@ -357,8 +357,11 @@ bool online_defrag_wants_batch(struct backend *b, uint64_t now_ms)
      * none. */
     bool may_be_free = s->stats.held_pages > 0 &&
                        s->now_ms >= s->last_batch_ms + s->window_ms / DEFRAG_WINDOW_SLOTS;
-    return (is_request_running(s) && !s->is_throttled) || may_be_free ||
-           s->freelist_state == BOLT_FREELIST_SCAN_DONE || s->now_ms >= online_defrag_due_ms(b);
+    bool is_unpaced = is_request_running(s)
+                          ? !s->is_throttled
+                          : s->stage != DEFRAG_IDLE && rate_limiter_is_off(b->rate_limiter, now_ms);
+    return is_unpaced || may_be_free || s->freelist_state == BOLT_FREELIST_SCAN_DONE ||
+           s->now_ms >= online_defrag_due_ms(b);
 }
 
 /* ---- lifecycle and accessors ---- */

@@ -253,6 +253,22 @@ static void move_all_that_is_due(struct fixture *f)
     }
 }
 
+static void an_automatic_run_does_not_pause_without_clients(void **state)
+{
+    struct fixture *f = *state;
+    fill(f, 1, RECORDS);
+    remove_most(f, 1, RECORDS);
+    uint64_t before = file_bytes(f);
+    rate_limiter_init(&f->limiter, 0);
+    for (unsigned minutes = 0; minutes < 90; minutes++, f->now_ms += MINUTE_MS) {
+        move_all_that_is_due(f);
+    }
+    assert_int_equal(backend_defrag_stats(f->b)->count, 1);
+    assert_int_equal(backend_defrag_stats(f->b)->duration_ms, 0);
+    assert_true(file_bytes(f) < before / 2);
+    expect_newest(f, 1, RECORDS);
+}
+
 /* Discarding blocks costs a disk as much as writing them. */
 static void truncation_is_rate_limited(void **state)
 {
@@ -403,10 +419,15 @@ static void bit_flips_are_repaired(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(shrinks_an_hour_after_mass_deletion), TEST(reused_space_is_not_released),
-        TEST(shrinks_immediately_on_request),      TEST(truncation_is_rate_limited),
-        TEST(truncation_is_unthrottled_when_idle), TEST(reader_keeps_its_snapshot),
-        TEST(read_error_ends_only_the_defrag),     TEST(bit_flips_are_repaired),
+        TEST(shrinks_an_hour_after_mass_deletion),
+        TEST(reused_space_is_not_released),
+        TEST(shrinks_immediately_on_request),
+        TEST(truncation_is_rate_limited),
+        TEST(an_automatic_run_does_not_pause_without_clients),
+        TEST(truncation_is_unthrottled_when_idle),
+        TEST(reader_keeps_its_snapshot),
+        TEST(read_error_ends_only_the_defrag),
+        TEST(bit_flips_are_repaired),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -28,6 +28,7 @@ static uint64_t run_second(struct rate_limiter *p, uint64_t *now_ms, enum rate_l
     uint64_t bytes = 0;
     for (unsigned i = 0; i < 100; i++) {
         *now_ms += 10;
+        rate_limiter_on_client(p, *now_ms);
         rate_limiter_on_wal_sync(p, s->sync_us * UINT64_C(1000));
         rate_limiter_on_loop_time(p, s->iteration_us * UINT64_C(1000));
         rate_limiter_on_client_write(p, s->client_bytes / 100);
@@ -99,9 +100,10 @@ static void no_consumer_starves(void **state)
     (void)state;
     struct rate_limiter p;
     uint64_t now_ms = 0, bytes[RATE_LIMITER_USERS] = {0};
-    rate_limiter_init(&p, 0);
+    rate_limiter_init(&p, RATE_LIMITER_MIN_BYTES);
     for (unsigned i = 0; i < 1000; i++) {
         now_ms += 10;
+        rate_limiter_on_client(&p, now_ms);
         rate_limiter_on_loop_time(&p, UINT64_C(1000000000));
         uint64_t first =
             PAGE * rate_limiter_request(&p, RATE_LIMITER_COMPACTION, MIB, PAGE, now_ms);
@@ -119,6 +121,34 @@ static void no_consumer_starves(void **state)
         all += bytes[use];
     }
     assert_true(all < 11 * MIB); /* P2 */
+}
+
+static void only_clients_cause_a_limit(void **state)
+{
+    (void)state;
+    struct rate_limiter p;
+    rate_limiter_init(&p, 0);
+    rate_limiter_on_client(&p, 5000);
+    assert_true(rate_limiter_request(&p, RATE_LIMITER_DEFRAG, MIB, PAGE, 5999) < MIB / PAGE);
+    assert_int_equal(rate_limiter_request(&p, RATE_LIMITER_DEFRAG, MIB, PAGE, 6000), MIB);
+    rate_limiter_refund(&p, RATE_LIMITER_DEFRAG, 100 * MIB);
+    rate_limiter_on_client(&p, 6001);
+    assert_true(rate_limiter_request(&p, RATE_LIMITER_DEFRAG, MIB, PAGE, 6001) < MIB / PAGE);
+}
+
+/* Without clients, slow loop iterations delay no one. The operator's maximum still applies. */
+static void an_idle_member_reaches_a_fixed_maximum(void **state)
+{
+    (void)state;
+    struct rate_limiter p;
+    uint64_t bytes = 0;
+    rate_limiter_init(&p, 16 * MIB);
+    for (uint64_t now_ms = 0; now_ms < 10000; now_ms += 10) {
+        rate_limiter_on_loop_time(&p, UINT64_C(1000000000));
+        uint64_t pages = rate_limiter_request(&p, RATE_LIMITER_DEFRAG, MIB, PAGE, now_ms);
+        bytes += now_ms >= 9000 ? pages * PAGE : 0;
+    }
+    assert_in_range(bytes, 15 * MIB, 17 * MIB);
 }
 
 static void refunded_budget_is_available_again(void **state)
@@ -140,6 +170,8 @@ int main(void)
         cmocka_unit_test(rate_adapts_to_conditions),
         cmocka_unit_test(baseline_follows_sustained_latency),
         cmocka_unit_test(no_consumer_starves),
+        cmocka_unit_test(only_clients_cause_a_limit),
+        cmocka_unit_test(an_idle_member_reaches_a_fixed_maximum),
         cmocka_unit_test(refunded_budget_is_available_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -14,6 +14,7 @@
 #include "apply/apply.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "base/rate_limiter.h"
 #include "core/components.h"
 #include "lease/lessor.h"
 #include "single_member_fixture.h"
@@ -93,6 +94,24 @@ static void compaction_resumes_after_a_restart(void **state)
     assert_string_equal(buf_cstr(&logged),
                         "resume scheduled compaction 20\nfinished scheduled compaction 20\n");
     buf_deinit(&logged);
+    verify_member();
+}
+
+/* Simulated time passes only while the member waits, so this counts pauses and not the machine's speed. */
+static void an_idle_member_compacts_without_pauses(void **state)
+{
+    (void)state;
+    enum { RECORDS = 2000 };
+    m.config.compaction_batch = 1; /* with the default pause, the removal would take 20 s */
+    start();
+    for (int i = 0; i < RECORDS / 10; i++) {
+        put_many(10, "v");
+    }
+    assert_int_equal(mf_compact(&m, RECORDS, false), 0);
+    mf_wait_ms(&m, RATE_LIMITER_IDLE_MS - 100);
+    assert_true(mvcc_compact_finished_rev(core_store(driver_core(m.driver))) < RECORDS);
+    mf_wait_ms(&m, 1000);
+    assert_int_equal(mvcc_compact_finished_rev(core_store(driver_core(m.driver))), RECORDS);
     verify_member();
 }
 
@@ -600,6 +619,7 @@ int main(void)
         TEST(reads_respect_revisions_and_compaction),
         TEST(restart_replays_the_wal),
         TEST(compaction_resumes_after_a_restart),
+        TEST(an_idle_member_compacts_without_pauses),
         TEST(latency_stages_cover_each_write),
         TEST(uncached_values_are_read),
         TEST(restart_uses_the_raft_snapshot),
