@@ -299,14 +299,19 @@ static void file_close(struct env_file *f)
     mem_free(file_of(f));
 }
 
+/* Requests no timestamps. Since Linux 6.13, a file whose times were queried gets new ones with its
+ * next write, and the sync that follows would write the inode too. */
 static int file_check_path(struct env_file *f, const char *path)
 {
-    struct stat opened, named;
-    if (fstat(file_of(f)->fd, &opened) != 0 || stat(path, &named) != 0) {
+    struct statx opened, named;
+    if (statx(file_of(f)->fd, "", AT_EMPTY_PATH, STATX_INO, &opened) != 0 ||
+        statx(AT_FDCWD, path, 0, STATX_INO, &named) != 0) {
         /* ESTALE: another NFS client removed the file. */
         return errno == ENOTDIR || errno == ESTALE ? os_fail_with(ENOENT) : os_fail();
     }
-    return opened.st_dev == named.st_dev && opened.st_ino == named.st_ino ? 0 : ERR_EXISTS;
+    bool is_same = opened.stx_ino == named.stx_ino && opened.stx_dev_major == named.stx_dev_major &&
+                   opened.stx_dev_minor == named.stx_dev_minor;
+    return is_same ? 0 : ERR_EXISTS;
 }
 
 static const struct env_file_ops file_ops = {
