@@ -22,8 +22,9 @@ IDLE = 'kube: maintenance of an idle member'
 TOOL = {'etcd benchmark: put': ['put', '--key-size=32', '--val-size=256', '--key-space-size=10000'],
         'etcd benchmark: txn-put': ['txn-put', '--key-size=32', '--val-size=256', '--key-space-size=10000'],
         'etcd benchmark: range': ['range', 'bench']}
-SIZES = {False: {'objects': 50_000, 'secs': 15, 'deleted': 1_000_000, 'requests': 100_000},  # by --quick
-         True: {'objects': 10_000, 'secs': 3, 'deleted': 100_000, 'requests': 10_000}}
+# By --quick. The full steady run fills one WAL segment, so that the device bytes include the preparation of the next.
+SIZES = {False: {'objects': 50_000, 'secs': 15, 'steady_secs': 43, 'deleted': 1_000_000, 'requests': 100_000},
+         True: {'objects': 10_000, 'secs': 3, 'steady_secs': 3, 'deleted': 100_000, 'requests': 10_000}}
 # The highest ratio to etcd that each figure should have.
 GOALS = {(STEADY, 'device KB per op and member'): 1, (STEADY, 'CPU us per op'): 0.5, (LIST, 'CPU us per op'): 1 / 3,
          (SATURATED, 'CPU us per op'): 1, (IDLE, 'compaction, s'): 0.5}
@@ -112,7 +113,8 @@ class Kube:
             return figures
         if name == COMPACTING:  # creates the history to compact
             self.load(cluster, '-rate=0', 'update')
-        figures = self.load(cluster, *{STEADY: [], SATURATED: ['-rate=0'], COMPACTING: ['-compact']}[name], 'update')
+        option = {STEADY: f'-duration={self.sizes["steady_secs"]}s', SATURATED: '-rate=0', COMPACTING: '-compact'}[name]
+        figures = self.load(cluster, option, 'update')
         self.bench.compact(cluster)
         return figures
 
