@@ -16,6 +16,7 @@
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/sysmacros.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -299,19 +300,28 @@ static void file_close(struct env_file *f)
     mem_free(file_of(f));
 }
 
-/* Requests no timestamps. Since Linux 6.13, a file whose times were queried gets new ones with its
- * next write, and the sync that follows would write the inode too. */
+/* Like fstatat, but sets only st_dev and st_ino. Since Linux 6.13, a file whose times were queried
+ * gets new ones with its next write, and the sync that follows would write the inode too. */
+static int stat_identity(int dir_fd, const char *path, int flags, struct stat *out)
+{
+    struct statx found;
+    if (statx(dir_fd, path, flags, STATX_INO, &found) != 0) {
+        return fstatat(dir_fd, path, out, flags); /* some seccomp profiles deny statx */
+    }
+    out->st_dev = makedev(found.stx_dev_major, found.stx_dev_minor);
+    out->st_ino = found.stx_ino;
+    return 0;
+}
+
 static int file_check_path(struct env_file *f, const char *path)
 {
-    struct statx opened, named;
-    if (statx(file_of(f)->fd, "", AT_EMPTY_PATH, STATX_INO, &opened) != 0 ||
-        statx(AT_FDCWD, path, 0, STATX_INO, &named) != 0) {
+    struct stat opened, named;
+    if (stat_identity(file_of(f)->fd, "", AT_EMPTY_PATH, &opened) != 0 ||
+        stat_identity(AT_FDCWD, path, 0, &named) != 0) {
         /* ESTALE: another NFS client removed the file. */
         return errno == ENOTDIR || errno == ESTALE ? os_fail_with(ENOENT) : os_fail();
     }
-    bool is_same = opened.stx_ino == named.stx_ino && opened.stx_dev_major == named.stx_dev_major &&
-                   opened.stx_dev_minor == named.stx_dev_minor;
-    return is_same ? 0 : ERR_EXISTS;
+    return opened.st_ino == named.st_ino && opened.st_dev == named.st_dev ? 0 : ERR_EXISTS;
 }
 
 static const struct env_file_ops file_ops = {

@@ -7,9 +7,15 @@
 #include <stddef.h>
 #include <cmocka.h>
 
+#include <errno.h>
 #include <fcntl.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
 #include <string.h>
+#include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "os/os.h"
@@ -256,6 +262,48 @@ static void descriptors_are_closed_in_children(void **state)
     f->ops->close(f);
 }
 
+static bool deny_statx(void)
+{
+    struct sock_filter code[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, __NR_statx, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EPERM),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    const struct sock_fprog program = {.len = ARRAY_LEN(code), .filter = code};
+    return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
+           prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0;
+}
+
+/* `f` is the open file "f". */
+static bool tells_files_apart(struct env_file *f)
+{
+    return f->ops->check_path(f, test_path("f")) == 0 &&
+           f->ops->check_path(f, test_path("other")) == ERR_EXISTS &&
+           f->ops->check_path(f, test_path("missing")) == ERR_NOT_FOUND;
+}
+
+static void lost_files_are_detected_with_and_without_statx(void **state)
+{
+    (void)state;
+    enum { NO_SECCOMP = 2 };
+    struct env_file *f = must_open("f", ENV_OPEN_WRITE | ENV_OPEN_CREATE);
+    struct env_file *other = must_open("other", ENV_OPEN_WRITE | ENV_OPEN_CREATE);
+    other->ops->close(other);
+    assert_true(tells_files_apart(f));
+    pid_t child = fork();
+    if (child == 0) {
+        _exit(deny_statx() ? !tells_files_apart(f) : NO_SECCOMP);
+    }
+    f->ops->close(f);
+    int status;
+    assert_int_equal(waitpid(child, &status, 0), child);
+    if (WIFEXITED(status) && WEXITSTATUS(status) == NO_SECCOMP) {
+        skip();
+    }
+    assert_int_equal(status, 0);
+}
+
 int os_disk_tests(void)
 {
     const struct CMUnitTest tests[] = {
@@ -270,6 +318,8 @@ int os_disk_tests(void)
         cmocka_unit_test_setup_teardown(lists_are_sorted_and_can_be_stopped, setup, teardown),
         cmocka_unit_test_setup_teardown(writes_reads_renames_and_unlinks, setup, teardown),
         cmocka_unit_test_setup_teardown(descriptors_are_closed_in_children, setup, teardown),
+        cmocka_unit_test_setup_teardown(lost_files_are_detected_with_and_without_statx, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests_name("os/disk", tests, NULL, NULL);
 }
