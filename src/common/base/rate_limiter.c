@@ -122,7 +122,7 @@ static void refill(struct rate_limiter *p, uint64_t now_ms)
 
 bool rate_limiter_is_off(const struct rate_limiter *p, uint64_t now_ms)
 {
-    return p != NULL && !p->has_fixed_max && now_ms >= p->client_ms + RATE_LIMITER_IDLE_MS;
+    return p != NULL && !p->has_fixed_max && now_ms >= p->client_ms + RATE_LIMITER_CLIENT_MS;
 }
 
 uint64_t rate_limiter_request(struct rate_limiter *p, enum rate_limiter_user user, uint64_t want,

@@ -17,8 +17,8 @@
  * Each active user receives three quarters of what the users before it leave, and the last one
  * receives the rest.
  *
- * A member without a request or a log entry for RATE_LIMITER_IDLE_MS has no client to protect. Its
- * background I/O is not limited at all, unless the operator has set a maximum.
+ * A member without a request or a log entry for RATE_LIMITER_CLIENT_MS has no client to protect.
+ * Its background I/O is not limited at all, unless the operator has set a maximum.
  *
  * Invariants:
  * - P1 A user that keeps requesting receives a share of the budget within RATE_LIMITER_STEP_MS.
@@ -36,7 +36,10 @@
 
 enum {
     RATE_LIMITER_STEP_MS = 100,
-    RATE_LIMITER_IDLE_MS = 1000, /* after this long, a user or the clients count as inactive */
+    RATE_LIMITER_IDLE_MS = 1000, /* a user with no request for this long is inactive */
+    /* How long a request keeps the limit in force. Health probes and the backup uploader send one
+     * request per second, and must not do so all the time. */
+    RATE_LIMITER_CLIENT_MS = 250,
     RATE_LIMITER_MAX_BYTES = 64 << 20, /* default maximum, per second: --background-io-mb */
     RATE_LIMITER_MIN_BYTES = 1 << 20,
     RATE_LIMITER_INITIAL_BYTES = 4 << 20, /* initial rate, per second */
@@ -99,7 +102,7 @@ void rate_limiter_refund(struct rate_limiter *p, enum rate_limiter_user user, ui
  * NULL. */
 bool rate_limiter_is_off(const struct rate_limiter *p, uint64_t now_ms);
 
-/* Records a request, or a log entry from any member. */
+/* Records a request or a log entry, whichever member the client is connected to. */
 static inline void rate_limiter_on_client(struct rate_limiter *p, uint64_t now_ms)
 {
     p->client_ms = now_ms;

@@ -423,6 +423,9 @@ int64_t driver_quota_flag(const struct driver *d)
 int driver_message(struct driver *d, const struct raft_message *m)
 {
     struct core_event ev = {.type = CORE_EV_MESSAGE, .message = m};
+    if (m->type == RAFT_MSG_READ_INDEX) { /* a follower's client waits for this member */
+        rate_limiter_on_client(&d->limiter, env_mono_ms(d->env));
+    }
     return driver_step(d, &ev);
 }
 

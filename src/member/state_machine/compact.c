@@ -95,8 +95,9 @@ static bool run_slice(struct state_machine *m)
     uint32_t records = m->config.compaction_batch < SLICE_RECORDS_MAX ? m->config.compaction_batch
                                                                       : SLICE_RECORDS_MAX;
     uint64_t pause_ms = m->config.compaction_sleep_ms * records / m->config.compaction_batch;
-    bool is_unpaced = m->config.compaction_sleep_ms <= LIMIT_COMPACTION_SLEEP_MS &&
-                      rate_limiter_is_off(rate_limiter, m->now_ms);
+    bool is_slowed_by_flags = m->config.compaction_sleep_ms > LIMIT_COMPACTION_SLEEP_MS ||
+                              m->config.compaction_batch < LIMIT_COMPACTION_BATCH;
+    bool is_unpaced = !is_slowed_by_flags && rate_limiter_is_off(rate_limiter, m->now_ms);
     if (is_unpaced) {
         pause_ms = 0; /* the default pause only leaves time for clients */
     }

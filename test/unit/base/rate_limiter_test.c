@@ -129,11 +129,11 @@ static void only_clients_cause_a_limit(void **state)
     struct rate_limiter p;
     rate_limiter_init(&p, 0);
     rate_limiter_on_client(&p, 5000);
-    assert_true(rate_limiter_request(&p, RATE_LIMITER_DEFRAG, MIB, PAGE, 5999) < MIB / PAGE);
-    assert_int_equal(rate_limiter_request(&p, RATE_LIMITER_DEFRAG, MIB, PAGE, 6000), MIB);
+    assert_true(rate_limiter_request(&p, RATE_LIMITER_DEFRAG, MIB, PAGE, 5249) < MIB / PAGE);
+    assert_int_equal(rate_limiter_request(&p, RATE_LIMITER_DEFRAG, MIB, PAGE, 5250), MIB);
     rate_limiter_refund(&p, RATE_LIMITER_DEFRAG, 100 * MIB);
-    rate_limiter_on_client(&p, 6001);
-    assert_true(rate_limiter_request(&p, RATE_LIMITER_DEFRAG, MIB, PAGE, 6001) < MIB / PAGE);
+    rate_limiter_on_client(&p, 5251);
+    assert_true(rate_limiter_request(&p, RATE_LIMITER_DEFRAG, MIB, PAGE, 5251) < MIB / PAGE);
 }
 
 /* Without clients, slow loop iterations delay no one. The operator's maximum still applies. */

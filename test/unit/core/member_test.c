@@ -14,7 +14,6 @@
 #include "apply/apply.h"
 #include "base/limits.h"
 #include "base/log.h"
-#include "base/rate_limiter.h"
 #include "core/components.h"
 #include "lease/lessor.h"
 #include "single_member_fixture.h"
@@ -97,22 +96,48 @@ static void compaction_resumes_after_a_restart(void **state)
     verify_member();
 }
 
-/* Simulated time passes only while the member waits, so this counts pauses and not the machine's speed. */
-static void an_idle_member_compacts_without_pauses(void **state)
+/* Starts a compaction of about 16 MB, and sends `ReadIndex` as a follower would, every `read_ms`
+ * for 1.5 s. Returns true if the compaction has finished by then. Simulated time passes only while
+ * the member waits, so this counts pauses and not the machine's speed. */
+static bool compacts_between_reads(unsigned read_ms)
 {
-    (void)state;
-    enum { RECORDS = 2000 };
-    m.config.compaction_batch = 1; /* with the default pause, the removal would take 20 s */
+    enum { RECORDS = 2000, VALUE_BYTES = 8000, WAIT_MS = 1500 };
+    static char value[VALUE_BYTES + 1];
+    memset(value, 'v', VALUE_BYTES);
+    m.config.compaction_sleep_ms = LIMIT_COMPACTION_SLEEP_MS;
     start();
     for (int i = 0; i < RECORDS / 10; i++) {
-        put_many(10, "v");
+        put_many(10, value);
     }
+    struct core *c = driver_core(m.driver);
+    const struct raft_message read = {
+        .type = RAFT_MSG_READ_INDEX, .from = 2, .to = core_member_id(c)};
     assert_int_equal(mf_compact(&m, RECORDS, false), 0);
-    mf_wait_ms(&m, RATE_LIMITER_IDLE_MS - 100);
-    assert_true(mvcc_compact_finished_rev(core_store(driver_core(m.driver))) < RECORDS);
-    mf_wait_ms(&m, 1000);
-    assert_int_equal(mvcc_compact_finished_rev(core_store(driver_core(m.driver))), RECORDS);
+    for (unsigned ms = 0; ms < WAIT_MS; ms += read_ms) {
+        (void)driver_message(m.driver, &read);
+        mf_wait_ms(&m, read_ms);
+    }
+    return mvcc_compact_finished_rev(core_store(c)) == RECORDS;
+}
+
+static void occasional_reads_do_not_slow_a_compaction(void **state)
+{
+    (void)state;
+    assert_true(compacts_between_reads(750));
     verify_member();
+}
+
+static void a_followers_readers_slow_a_compaction(void **state)
+{
+    (void)state;
+    assert_false(compacts_between_reads(100));
+}
+
+static void a_small_batch_limit_applies_without_clients(void **state)
+{
+    (void)state;
+    m.config.compaction_batch = 1;
+    assert_false(compacts_between_reads(1500));
 }
 
 static uint64_t stage_count[DRIVER_STAGE_COUNT], stage_ns[DRIVER_STAGE_COUNT];
@@ -619,7 +644,9 @@ int main(void)
         TEST(reads_respect_revisions_and_compaction),
         TEST(restart_replays_the_wal),
         TEST(compaction_resumes_after_a_restart),
-        TEST(an_idle_member_compacts_without_pauses),
+        TEST(occasional_reads_do_not_slow_a_compaction),
+        TEST(a_followers_readers_slow_a_compaction),
+        TEST(a_small_batch_limit_applies_without_clients),
         TEST(latency_stages_cover_each_write),
         TEST(uncached_values_are_read),
         TEST(restart_uses_the_raft_snapshot),
