@@ -9,10 +9,8 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -262,19 +260,6 @@ static void descriptors_are_closed_in_children(void **state)
     f->ops->close(f);
 }
 
-static bool deny_statx(void)
-{
-    struct sock_filter code[] = {
-        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
-        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, __NR_statx, 0, 1),
-        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EPERM),
-        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
-    };
-    const struct sock_fprog program = {.len = ARRAY_LEN(code), .filter = code};
-    return prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0 &&
-           prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program) == 0;
-}
-
 /* `f` is the open file "f". */
 static bool tells_files_apart(struct env_file *f)
 {
@@ -293,7 +278,8 @@ static void lost_files_are_detected_with_and_without_statx(void **state)
     assert_true(tells_files_apart(f));
     pid_t child = fork();
     if (child == 0) {
-        _exit(deny_statx() ? !tells_files_apart(f) : NO_SECCOMP);
+        bool is_denied = test_filter_syscall(__NR_statx, SECCOMP_RET_ERRNO | EPERM);
+        _exit(is_denied ? !tells_files_apart(f) : NO_SECCOMP);
     }
     f->ops->close(f);
     int status;

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The test groups of the os test program, and helpers for a temporary directory per test.
+ * The test groups of the os test program, and their shared helpers.
  */
 #ifndef TEST_UNIT_OS_TESTS_H
 #define TEST_UNIT_OS_TESTS_H
+
+#include <stdbool.h>
+#include <stdint.h>
 
 /* Each of these runs the tests of one file and returns the number of failures. */
 int os_disk_tests(void);
@@ -27,5 +30,9 @@ void test_dir_remove(void);
 /* Returns the path of `name` in that directory. The result is overwritten by the eighth later
  * call. */
 const char *test_path(const char *name);
+
+/* Makes system call `number` end with `action`, a SECCOMP_RET_* value. This cannot be undone, so
+ * call it in a child process. Returns false if seccomp filters are unavailable. */
+bool test_filter_syscall(uint32_t number, uint32_t action);
 
 #endif
