@@ -45,8 +45,8 @@ layers = {
   'consensus': ['raft', 'replica', 'wal', 'snap'],
   'store': ['bolt', 'backend', 'schema', 'lease', 'auth', 'mvcc'],
   'member': ['usage', 'health', 'membership', 'apply', 'state_machine', 'core', 'driver', 'peer', 'service',
-    'httpapi', 'backup/restore', 'backup/repository', 'backup/recovery', 'backup/uploader', 'integrity', 'node',
-    'backup/auto_restore'],
+    'httpapi', 'backup/restore', 'backup/repository', 'backup/recovery', 'backup/uploader', 'integrity', 'autopilot',
+    'node', 'backup/auto_restore'],
   'programs': ['client', 'cli', 'audit', 'tracing', 'config', 'certificates', 'server', 'proxy', 'utl', 'ctl', 'main'],
 }
 inc_paths = ['.', 'include']

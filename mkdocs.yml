@@ -66,6 +66,7 @@ nav:
   - Recovery:
       - how-to/disaster-recovery.md
       - how-to/replace-member.md
+      - how-to/self-replacing-members.md
       - how-to/recover-from-quorum-loss.md
       - how-to/restore-lost-cluster.md
       - how-to/point-in-time-recovery.md
@@ -126,6 +127,7 @@ nav:
       - internals/consensus.md
       - internals/backup.md
       - internals/integrity.md
+      - internals/join.md
       - internals/fairness.md
       - internals/pki.md
       - internals/simulator.md

@@ -22,6 +22,8 @@ export const DOCTOR_ONLY = {
   member_list_mismatch: 'different member lists',
   ca_mismatch: 'different CAs',
   restore_in_progress: 'restores in progress',
+  join_waiting: 'machines that wait to join',
+  join_without_cluster: 'machines without a cluster',
   clock_skew: 'clock skew',
   client_certificate_expiring: 'your client certificate',
   passwords_without_tls: 'passwords without TLS',

@@ -15,10 +15,10 @@ LAYERS = {
     'consensus': {'raft': 1, 'replica': 2, 'wal': 2, 'snap': 3},
     'store': {'bolt': 2, 'backend': 3, 'schema': 4, 'lease': 5, 'auth': 5, 'mvcc': 6},
     'member': {'usage': 2, 'health': 2, 'membership': 5, 'apply': 7, 'state_machine': 8, 'core': 9, 'driver': 10,
-               'peer': 10, 'service': 11, 'httpapi': 12, 'integrity': 12, 'node': 13,
+               'peer': 10, 'service': 11, 'httpapi': 12, 'integrity': 12, 'autopilot': 12, 'node': 13,
                'backup/restore': 6, 'backup/repository': 7, 'backup/recovery': 12, 'backup/uploader': 12,
                'backup/auto_restore': 14},
-    'programs': {'client': 5, 'cli': 5, 'audit': 12, 'tracing': 12, 'config': 14, 'certificates': 15, 'server': 16,
+    'programs': {'client': 5, 'cli': 5, 'audit': 13, 'tracing': 12, 'config': 14, 'certificates': 15, 'server': 16,
                  'proxy': 17, 'utl': 16, 'ctl': 17, 'main': 18},
 }
 RANK = {module: rank for modules in LAYERS.values() for module, rank in modules.items()}
@@ -39,6 +39,7 @@ ALLOW = {('src/programs/client/api.c', 'os')}
 RESTRICTED = {'core/components.h': {'core', 'driver'}}
 # The only headers of a module that other modules may include. These headers may not include the module's other ones.
 PUBLIC = {
+    'autopilot': {'autopilot.h', 'protocol.h'},
     'backup/recovery': {'fetch.h', 'restored_cluster.h'},
     'backup/uploader': {'agent.h', 'status.h'},
     'bolt': {'bolt.h', 'shrink.h', 'whole_file.h'},

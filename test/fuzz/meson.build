@@ -10,6 +10,7 @@ if get_option('fuzz')
     'gocompat': [base_dep], 'kube': [utl_dep], 'grpc_frame': [grpc_dep], 'hpack': [http_dep], 'http1': [http_dep],
     'hpack_diff': [http_dep, nghttp2_dep], 'http2_diff': [http_dep, nghttp2_dep],
     'http2_client': [http_dep], 'http2_server': [grpc_dep], 'member_json': [membership_dep, schema_dep, backend_dep],
+    'join': [autopilot_dep],
     'metrics_parse': [metrics_dep], 'peer_body': [membership_dep, schema_dep, backend_dep, wire_dep], 'peer_message': [peer_dep],
     'peer_message_stream': [peer_dep], 'peer_msgapp_stream': [peer_dep],
     'peer_port': [peer_dep, sim_dep], 'peer_probe': [peer_dep],

@@ -4,6 +4,7 @@
  * that return pointers into the database state assert the main thread.
  */
 #include "base/thread_role.h"
+#include "core/conditions.h"
 #include "core/internal.h"
 #include "core/components.h"
 #include "core/db_access.h"
@@ -133,4 +134,9 @@ bool core_is_learner(const struct core *c)
 {
     const struct member *m = membership_find(state_machine_members(c->machine), c->member_id);
     return m != NULL && m->is_learner;
+}
+
+uint64_t core_peer_connected_since_ms(const struct core *c, uint64_t id)
+{
+    return replica_active_since_ms(c->replica, id);
 }

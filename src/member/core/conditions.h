@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Core state that only the node, the driver, the backup and the integrity checks need, mostly for
+ * Core state that only the node, the driver, the backup, the autopilot and the integrity checks need, mostly for
  * health conditions (health/conditions.def).
  *
  * Thread: main.
@@ -28,5 +28,8 @@ int64_t core_agreed_rev(const struct core *c);
 bool core_is_short_of_space(const struct core *c);
 /* Returns true while a physical compaction request or a hash request is waiting on this member. */
 bool core_is_compaction_awaited(const struct core *c);
+/* Returns since when (env_mono_ms) member `id` has been continuously connected to this one, or 0 if
+ * it is disconnected. */
+uint64_t core_peer_connected_since_ms(const struct core *c, uint64_t id);
 
 #endif

@@ -513,10 +513,15 @@ static int first_entries(struct boot *b, struct member_bootstrap *mb, struct wal
     return err;
 }
 
-/* Finds this member's ID in an existing cluster by its peer URLs. */
+/* Finds this member's ID in an existing cluster by its peer URLs, unless the leader issued one. */
 static int joining_ids(struct boot *b, struct wal_metadata *ids)
 {
     const struct driver_config *dc = &b->d->config;
+    if (dc->issued_member_id != 0) {
+        *ids = (struct wal_metadata){.node_id = dc->issued_member_id,
+                                     .cluster_id = dc->existing_cluster_id};
+        return 0;
+    }
     ensure(dc->existing != NULL);
     struct initial_cluster ic = {0};
     struct membership ms;
@@ -721,7 +726,7 @@ static int open_new(struct boot *b)
                          d->snap_dir, (unsigned long long)schema_of(b)->consistent_index,
                          d->wal_dir);
     }
-    if (d->config.is_join && d->config.existing == NULL) {
+    if (d->config.is_join && d->config.existing == NULL && d->config.issued_member_id == 0) {
         return boot_fail(b, ERR_INVALID,
                          "cannot join without the member list of the existing cluster");
     }

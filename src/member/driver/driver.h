@@ -59,6 +59,7 @@ struct driver_config {
      * response header (peer-protocol 6.2). Used only during driver_open. */
     const struct membership *existing;
     uint64_t existing_cluster_id;
+    uint64_t issued_member_id;  /* replaces `existing`: the ID that the leader issued for --join */
     struct auth_tokens *tokens; /* outlives the driver; NULL: authentication always fails */
     const struct url_resolver *resolver;    /* NULL: URLs are compared as text */
     bool is_join;                           /* --initial-cluster-state existing */

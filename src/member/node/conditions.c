@@ -127,6 +127,10 @@ void node_conditions(void *arg, struct condition_set *set)
                         "do not restart it yet: this is not recorded on its disk, so a restart "
                         "would serve the data again. Free space on the disk");
     }
+    if (n->autopilot != NULL && autopilot_promotion_problem(n->autopilot) != NULL) {
+        condition_raise(set, CONDITION_PROMOTION_REFUSED, "%s",
+                        autopilot_promotion_problem(n->autopilot));
+    }
     collect_storage(driver, set);
     collect_snapshot(n, set);
     collect_peers(n, set);

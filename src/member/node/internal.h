@@ -6,6 +6,7 @@
 #define NODE_INTERNAL_H
 
 #include "node/node.h"
+#include "autopilot/autopilot.h"
 #include "backup/uploader/agent.h"
 #include "integrity/hash_check_runner.h"
 #include "integrity/divergence_check.h"
@@ -38,6 +39,7 @@ struct node {
     bool is_backup_ended;
     bool is_repair_ended;
     bool is_divergence_ended;
+    struct autopilot *autopilot; /* NULL without --join */
     struct hash_check_runner *checker;
     struct page_repair page_repair;
     struct divergence_check divergence;
@@ -72,6 +74,8 @@ void node_listeners_log(const struct node *n);
 void node_hooks_set(struct driver_config *dc);
 /* Creates the transport and the peer server. The driver must be open. */
 void node_peers_open(struct node *n);
+/* Logs that the cluster has removed this member, and stops the node. `arg` is the node. */
+void node_on_removed(void *arg);
 /* Closes all peer connections, and later calls on_ended(node) once. */
 void node_peers_stop(struct node *n, void (*on_ended)(void *arg));
 /* Frees the transport, the connection pool and the peer server. */

@@ -114,6 +114,9 @@ void node_start(struct node *n)
     backup_agent_start(n->parts.backup);
     page_repair_start(&n->page_repair);
     divergence_check_start(&n->divergence);
+    if (n->autopilot != NULL) {
+        autopilot_start(n->autopilot);
+    }
     driver_start(n->parts.driver);
 }
 
@@ -233,6 +236,9 @@ void node_stop(struct node *n)
         return;
     }
     advance(n, NODE_DRAINING);
+    if (n->autopilot != NULL) {
+        autopilot_stop(n->autopilot);
+    }
     backup_agent_prepare_stop(n->parts.backup);
     driver_prepare_stop(n->parts.driver);
     net_server_drain(n->parts.net, on_clients_notified, n);
@@ -278,6 +284,30 @@ static void make_checker(struct node *n)
         .compact_hash_check_ms = n->config.compact_hash_check_ms,
     };
     n->checker = hash_check_runner_create(&o);
+}
+
+static void on_join_change(void *arg, const struct autopilot_change *change)
+{
+    const struct node *n = arg;
+    if (n->config.events->on_join_change != NULL) {
+        n->config.events->on_join_change(n->config.arg, change);
+    }
+}
+
+static void make_autopilot(struct node *n)
+{
+    const struct autopilot_options o = {
+        .driver = n->parts.driver,
+        .tls = n->config.peer_dial_tls,
+        .listed = n->config.driver.initial_cluster,
+        .max_learners = n->config.driver.max_learners,
+        .request_timeout_ms = n->config.service.request_timeout_ms,
+        .on_change = on_join_change,
+        .on_removed = node_on_removed,
+        .arg = n,
+    };
+    ensure(!n->config.has_join || n->config.driver.is_join);
+    n->autopilot = n->config.has_join ? autopilot_create(&o) : NULL;
 }
 
 static void make_service(struct node *n)
@@ -431,6 +461,7 @@ int node_open(const struct node_config *config, struct node **out, struct buf *e
                                               .on_diverged = on_diverged,
                                               .arg = n};
     make_checker(n);
+    make_autopilot(n);
     make_service(n);
     make_rpc(n);
     err = open_backup(n, error);
@@ -452,6 +483,7 @@ void node_close(struct node *n)
     backup_agent_close(n->parts.backup);
     driver_close(n->parts.driver);
     auth_tokens_destroy(n->parts.tokens);
+    autopilot_destroy(n->autopilot);
     hash_check_runner_destroy(n->checker);
     service_destroy(n->parts.service);
     metrics_destroy(n->parts.metrics);

@@ -45,6 +45,7 @@
 enum { NODE_URLS_MAX = 16 };
 
 struct node;
+struct autopilot_change;
 struct backup_agent;
 
 enum node_stage {
@@ -89,6 +90,8 @@ struct node_events {
     /* Adds the health conditions (health/conditions.h) that only the process knows to `set`. Not
      * called on a fenced member. */
     void (*on_conditions)(void *arg, struct condition_set *set);
+    /* As the leader, this member has proposed a membership change for --join. */
+    void (*on_join_change)(void *arg, const struct autopilot_change *change);
     /* For tests: replaces peer_send, and may drop, duplicate and reorder messages. */
     void (*on_messages)(void *arg, const struct raft_message *messages, size_t count);
 };
@@ -119,6 +122,7 @@ struct node_config {
     uint64_t compact_hash_check_ms;
     uint64_t divergence_pause_ms; /* between divergence checks; 0 = default */
     bool repairs_without_quorum;  /* waives R4 of integrity/corrupt_db_replace.h */
+    bool has_join; /* --join; driver.initial_cluster is its list, and driver.is_join is set */
     bool has_json_gateway;
     bool has_pprof;
     enum httpapi_console_mode console;

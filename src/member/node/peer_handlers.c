@@ -178,6 +178,16 @@ static void handle_database(void *arg, const struct peer_resync_request *resync,
     driver_submit(p->driver, &p->barrier.req);
 }
 
+static void handle_join(void *arg, struct slice body, struct peer_request *r)
+{
+    const struct node *n = arg;
+    if (n->autopilot == NULL) {
+        peer_request_fail(r, ERR_UNSUPPORTED);
+    } else {
+        autopilot_respond(n->autopilot, body, r);
+    }
+}
+
 const struct peer_endpoints node_peer_handlers = {
     .members = handle_members,
     .version = handle_version,
@@ -190,4 +200,5 @@ const struct peer_endpoints node_peer_handlers = {
     .records = handle_records,
     .digest = handle_digest,
     .database = handle_database,
+    .join = handle_join,
 };

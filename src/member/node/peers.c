@@ -66,12 +66,19 @@ static void on_down(void *arg, uint64_t id)
 }
 
 /* The member learned of its removal from an applied entry or from a peer. */
-static void on_removed(void *arg)
+void node_on_removed(void *arg)
 {
     struct node *n = arg;
     log_warn("server error",
              LOG_STR("error", "the member has been permanently removed from the cluster"));
     log_warn("data-dir used by this member must be removed");
+    if (n->config.has_join) {
+        log_error(
+            "this member was replaced or removed, and keeps its data. To rejoin, move its "
+            "data directory and any --wal-dir aside (in Kubernetes, delete its volume claim), "
+            "and start it again",
+            LOG_STR("data-dir", n->config.driver.data_dir));
+    }
     if (n->config.events->on_removed != NULL) {
         n->config.events->on_removed(n->config.arg);
     }
@@ -94,7 +101,7 @@ static const struct peer_events events = {
     .on_snapshot_status = on_snapshot_status,
     .on_active = on_active,
     .on_peer_down = on_down,
-    .on_removed = on_removed,
+    .on_removed = node_on_removed,
     .on_rtt = on_rtt,
 };
 
@@ -237,7 +244,7 @@ void node_hooks_set(struct driver_config *dc)
     dc->on_send_snapshot = on_send_snapshot;
     dc->on_members_changed = on_members_changed;
     dc->on_want_versions = on_want_versions;
-    dc->on_removed = on_removed;
+    dc->on_removed = node_on_removed;
 }
 
 /* ---- the service's requests to peers ---- */

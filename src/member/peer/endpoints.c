@@ -25,6 +25,7 @@ enum endpoint_kind {
     ENDPOINT_RECORDS,
     ENDPOINT_DIGEST,
     ENDPOINT_DATABASE,
+    ENDPOINT_JOIN,
 };
 
 struct endpoint {
@@ -47,6 +48,7 @@ static const struct endpoint ENDPOINTS[] = {
     {ENDPOINT_RECORDS, SLICE_LIT("/cairn/records"), "GET", true, false},
     {ENDPOINT_DIGEST, SLICE_LIT(PEER_DIGEST_PATH), "GET", true, false},
     {ENDPOINT_DATABASE, SLICE_LIT("/cairn/database"), "POST", true, false},
+    {ENDPOINT_JOIN, SLICE_LIT(PEER_JOIN_PATH), "POST", true, false},
 };
 
 struct peer_request {
@@ -57,6 +59,16 @@ struct peer_request {
     struct buf body;
     bool is_dispatched; /* passed to the member, which must complete it */
 };
+
+const char *peer_request_address(const struct peer_request *r)
+{
+    return net_http_peer(r->req);
+}
+
+const char *peer_request_common_name(const struct peer_request *r)
+{
+    return net_http_peer_common_name(r->req);
+}
 
 /* ---- responses ---- */
 
@@ -203,6 +215,7 @@ static const struct error_response ERROR_RESPONSES[] = {
     {ENDPOINT_DATABASE, ERR_RPC_DAMAGED, 503, "its database is also corrupt"},
     {ENDPOINT_DATABASE, ERR_GAP, 503, "its database is older than the requester's WAL"},
     {ENDPOINT_DATABASE, ERR_BUSY, 503, "it is already sending its database, or is stopping"},
+    {ENDPOINT_JOIN, ERR_UNSUPPORTED, 404, "this member runs without --join"},
 };
 
 static void respond_default_error(struct peer_request *r, int err)
@@ -365,6 +378,7 @@ static void dispatch(struct peer_transport *t, struct peer_request *r)
         break;
     case ENDPOINT_RECORDS: t->endpoints->records(t->arg, buf_slice(&r->body), r); break;
     case ENDPOINT_DATABASE: database(t, r); break;
+    case ENDPOINT_JOIN: t->endpoints->join(t->arg, buf_slice(&r->body), r); break;
     case ENDPOINT_DIGEST: t->endpoints->digest(t->arg, buf_slice(&r->body), r); break;
     }
     buf_deinit(&out);
@@ -389,6 +403,7 @@ static bool is_served(const struct peer_endpoints *p, enum endpoint_kind kind)
     case ENDPOINT_RECORDS: return p->records != NULL;
     case ENDPOINT_DIGEST: return p->digest != NULL;
     case ENDPOINT_DATABASE: return p->database != NULL;
+    case ENDPOINT_JOIN: return p->join != NULL;
     }
     return false;
 }

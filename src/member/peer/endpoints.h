@@ -5,8 +5,8 @@
  *
  * The transport checks the method and the body, and calls the endpoint's callback. It requires the
  * cluster ID for /cairn/ and the digest, and checks it for /members/hashkv if it is present. It
- * also maps errors to etcd's status codes and texts. /cairn/backup, /cairn/records and
- * /cairn/database are Cairn's own and restricted to members (peer/access.h).
+ * also maps errors to etcd's status codes and texts. The endpoints under
+ * /cairn/ are Cairn's own and restricted to members (peer/access.h).
  *
  * Ownership: complete each struct peer_request exactly once, immediately or later, with
  * peer_reply_* or peer_request_fail, which free it. If the connection has closed, the response is
@@ -23,6 +23,7 @@ struct peer_request;
 /* Open to the same callers as etcd's /members/hashkv, so that divergence is also detected without
  * peer TLS. Both return only hashes. */
 #define PEER_DIGEST_PATH "/members/digest/v1"
+#define PEER_JOIN_PATH "/cairn/join"
 
 /* The body of /cairn/database (protobuf fields 1 to 3): member `id` requests a copy of the
  * database. */
@@ -58,7 +59,14 @@ struct peer_endpoints {
     void (*records)(void *arg, struct slice body, struct peer_request *r);
     /* Requests a database for a member whose own is corrupt. Send it with peer_send_snapshot. */
     void (*database)(void *arg, const struct peer_resync_request *resync, struct peer_request *r);
+    /* Requests an admission or a promotion (api/join.proto). ERR_UNSUPPORTED yields 404. */
+    void (*join)(void *arg, struct slice body, struct peer_request *r);
 };
+
+/* Return the caller's address, and the common name of its certificate or "". They may be called only
+ * from the endpoint's callback, and the result is valid until that returns. */
+const char *peer_request_address(const struct peer_request *r);
+const char *peer_request_common_name(const struct peer_request *r);
 
 /* Responds with etcd's status and text for `err` on this endpoint. */
 void peer_request_fail(struct peer_request *r, int err);
@@ -83,7 +91,7 @@ struct peer_lease_ttl {
 };
 /* Responds to `lease_ttl`. */
 void peer_reply_lease_ttl(struct peer_request *r, const struct peer_lease_ttl *l);
-/* Responds to `records` or `digest` with an encoded body. */
+/* Responds to `records`, `digest` or `join` with an encoded body. */
 void peer_reply_protobuf(struct peer_request *r, struct slice body);
 /* Responds to `database` with an empty 200; the snapshot follows separately. */
 void peer_reply_accepted(struct peer_request *r);

@@ -82,6 +82,7 @@ static void timer_fire(struct env_timer *timer)
                                     .status = x->status,
                                     .body = net_exchange_body(x),
                                     .date_s = x->date_s,
+                                    .tls_error = x->tls_error,
                                     .url_index = a->url_index};
     if (hex_parse(slice_cstr(x->header), &response.cluster_id) != 0) {
         response.cluster_id = 0;

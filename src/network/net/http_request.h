@@ -29,10 +29,11 @@ struct net_response {
      * status, ERR_TIMED_OUT, ERR_TOO_LARGE for the body, or another error of the connection */
     int err;
     int status;
-    uint64_t cluster_id; /* X-Etcd-Cluster-Id; 0: absent or invalid */
-    struct slice body;   /* valid during the callback */
-    int64_t date_s;      /* Date header in Unix seconds; 0: absent */
-    size_t url_index;    /* the URL that responded */
+    uint64_t cluster_id;   /* X-Etcd-Cluster-Id; 0: absent or invalid */
+    struct slice body;     /* valid during the callback */
+    int64_t date_s;        /* Date header in Unix seconds; 0: absent */
+    const char *tls_error; /* why TLS failed, or ""; valid during the callback */
+    size_t url_index;      /* the URL that responded */
 };
 
 struct net_request {

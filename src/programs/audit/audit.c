@@ -447,6 +447,26 @@ void audit_range(struct audit *a, struct grpc_call *call, struct slice key, stru
     }
 }
 
+void audit_join(struct audit *a, const struct autopilot_change *change)
+{
+    struct buf line = BUF_INIT;
+    if (a->file == NULL) {
+        return;
+    }
+    line_begin(a, &line);
+    buf_printf(&line, ",\"op\":\"Join/%s\",\"user\":\"\"",
+               change->op == CORE_MEMBER_REMOVE    ? "MemberRemove"
+               : change->op == CORE_MEMBER_PROMOTE ? "MemberPromote"
+                                                   : "MemberAdd");
+    audit_put(&line, "certificate", slice_cstr(change->certificate));
+    audit_put(&line, "from", slice_cstr(change->from));
+    audit_put(&line, "name", slice_cstr(change->name));
+    audit_put(&line, "url", slice_cstr(change->peer_url));
+    buf_printf(&line, ",\"target\":\"%" PRIx64 "\",\"result\":\"%s\"", change->member_id,
+               change->is_applied ? "OK" : "Unknown");
+    line_end(a, &line);
+}
+
 /* ---- lifecycle ---- */
 
 static void check_file(struct audit *a, uint64_t now_ms)

@@ -25,6 +25,7 @@
 #ifndef AUDIT_AUDIT_H
 #define AUDIT_AUDIT_H
 
+#include "autopilot/autopilot.h"
 #include "base/list.h"
 #include "base/log_limit.h"
 #include "base/map.h"
@@ -80,5 +81,7 @@ void audit_range(struct audit *a, struct grpc_call *call, struct slice key, stru
 /* For service_options.on_proposal: links the call to the proposal `id`. 0 means that it
  * was withdrawn before it reached Raft. */
 void audit_proposal(struct audit *a, struct grpc_call *call, uint64_t id);
+/* Writes the line for a membership change that this leader has proposed for --join. */
+void audit_join(struct audit *a, const struct autopilot_change *change);
 
 #endif

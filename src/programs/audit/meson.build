@@ -1,4 +1,4 @@
-audit_deps = [service_dep, driver_dep, metrics_dep, os_dep]
+audit_deps = [autopilot_dep, service_dep, driver_dep, metrics_dep, os_dep]
 audit_lib = static_library('cairn_audit',
   files('audit.c', 'fields.c'),
   include_directories: inc, dependencies: audit_deps)

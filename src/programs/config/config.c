@@ -833,6 +833,7 @@ int config_build(struct flags *f, const char *default_host, struct config *out, 
     copy_urls(&out->listen_client_http, &m->client_http_urls);
     copy_urls(&out->listen_metrics, &m->metrics_urls);
     copy_urls(&out->listen_peer, &m->peer_urls);
+    m->has_join = flag_text(f, FLAG_ID_JOIN)[0] != 0;
     build_connections(f, m);
     build_backup(f, m);
     build_checks(f, m);

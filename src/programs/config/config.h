@@ -63,6 +63,9 @@ MUST_USE int config_check_log(const struct flags *f, enum log_level *out_level, 
  * off. `error` must be empty. */
 MUST_USE int config_log_rotation(const struct flags *f, struct os_log_rotation *out,
                                  struct buf *error);
+/* Validates --join, if it is set, and derives the initial cluster and the default URLs from it. Call
+ * it before config_check. */
+MUST_USE int config_expand_join(struct flags *f, struct buf *error);
 /* Runs the remaining checks of step 1 (cli.md 1.6) and logs their warnings. ERR_NOT_FOUND means
  * that the advertised client URLs are missing, for which etcd logs a second line. Without
  * `is_etcd_name`, etcd's warning about a shared HTTP and gRPC port is omitted. */

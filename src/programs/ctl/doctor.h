@@ -51,6 +51,7 @@ enum doctor_alarm { DOCTOR_NOSPACE = 1, DOCTOR_CORRUPT = 2 };
 enum doctor_absence {
     DOCTOR_UNREACHABLE,
     DOCTOR_RESTORING,     /* an automatic restore is in progress there */
+    DOCTOR_JOINING,       /* it has --join and no data, and waits */
     DOCTOR_OTHER_CLUSTER, /* it responded with another cluster ID */
 };
 

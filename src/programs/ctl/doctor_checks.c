@@ -61,6 +61,23 @@ static double is_restoring(const struct doctor_state *s, const struct doctor_mem
     return as_value(is_absent(m, DOCTOR_RESTORING));
 }
 
+static bool has_responding_member(const struct doctor_state *s)
+{
+    size_t responding;
+    (void)doctor_voters(s, &responding);
+    return responding > 0;
+}
+
+static double is_joining(const struct doctor_state *s, const struct doctor_member *m)
+{
+    return as_value(is_absent(m, DOCTOR_JOINING) && has_responding_member(s));
+}
+
+static double is_without_cluster(const struct doctor_state *s, const struct doctor_member *m)
+{
+    return as_value(is_absent(m, DOCTOR_JOINING) && !has_responding_member(s));
+}
+
 static double is_in_other_cluster(const struct doctor_state *s, const struct doctor_member *m)
 {
     (void)s;
@@ -335,6 +352,12 @@ const struct doctor_check doctor_checks[] = {
      .message = "$E does not serve yet, because an automatic restore is in progress: $R",
      .remedy = "Leave it running, and start every machine that it is waiting for. It serves when "
                "all machines have restored the same recovery point."},
+    {"join", DOCTOR_CRITICAL, "join_without_cluster", .measure_member = is_without_cluster,
+     .message = "$E has no data and waits to join, and no queried member serves: $R",
+     .remedy = "Leave it running, and follow the advice in its reason."},
+    {"join", DOCTOR_WARNING, "join_waiting", .measure_member = is_joining,
+     .message = "$E has no data and waits to join the cluster: $R",
+     .remedy = "Leave it running. It joins by itself as soon as the reason is resolved."},
     {"quorum", DOCTOR_CRITICAL, "quorum_lost", .measure_cluster = missing_votes,
      .unit = DOCTOR_COUNT,
      .message = "too few voting members respond for a quorum ($V more needed); without a quorum, "

@@ -119,15 +119,18 @@ static struct http_fetch http_get(struct ctl *c, struct doctor_probe *s, const c
     return f;
 }
 
-/* A restoring machine fails gRPC calls with UNAVAILABLE, which the client retries until its
+/* A restoring or joining machine fails gRPC calls with UNAVAILABLE, which the client retries until its
  * deadline. /readyz has the reason (backup/auto_restore/handlers.c). */
 static void detect_restore(struct ctl *c, struct doctor_probe *s)
 {
-    struct slice prefix = SLICE_LIT("[-]restore failed: ");
+    static const struct slice prefixes[] = {[DOCTOR_RESTORING] = SLICE_LIT("[-]restore failed: "),
+                                            [DOCTOR_JOINING] = SLICE_LIT("[-]join failed: ")};
     struct http_fetch f = http_get(c, s, "/readyz");
-    if (f.status == 503 && slice_has_prefix(f.body, prefix)) {
-        s->absence = DOCTOR_RESTORING;
-        s->failure = ctl_cstr(c, slice_skip(f.body, prefix.len));
+    for (enum doctor_absence i = DOCTOR_RESTORING; f.status == 503 && i <= DOCTOR_JOINING; i++) {
+        if (slice_has_prefix(f.body, prefixes[i])) {
+            s->absence = i;
+            s->failure = ctl_cstr(c, slice_skip(f.body, prefixes[i].len));
+        }
     }
 }
 

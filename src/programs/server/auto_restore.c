@@ -98,13 +98,19 @@ int server_auto_restore(struct server_run *r)
         .start_revision = flag_int(f, FLAG_ID_RESTORE_START_REVISION),
         .on_status = on_status,
     };
-    if (!auto_restore_is_needed(&o.staging)) {
+    if (!auto_restore_is_needed(&o.staging, o.config->has_join)) {
         return 0;
     }
     int err = fetch_init(r, &o.source);
     err = err != 0 ? err : repositories_open(r, &o);
     err = err != 0 ? err : auto_restore_run(&o, &result, &r->error);
-    r->is_initialized = r->is_initialized || result.is_restored;
+    r->is_initialized = r->is_initialized || result.is_restored || result.has_found_data;
+    if (result.member_id != 0) {
+        struct driver_config *dc = &r->config.server.member.driver;
+        dc->issued_member_id = result.member_id;
+        dc->existing_cluster_id = result.cluster_id;
+        dc->new_compat_version = result.compat_version;
+    }
     if (o.source.store != NULL) {
         objstore_close(o.source.store);
     }

@@ -34,6 +34,7 @@ int server_run_failed(const struct server_run *r, const char *etcd_message, cons
         .advertise_peer = c->advertise_peer == NULL ? "" : c->advertise_peer,
         .backup_to = buf_cstr(&backup_to),
         .wal_dir = flag_text(r->flags, FLAG_ID_WAL_DIR),
+        .has_join = c->server.member.has_join,
     };
     struct buf problem = BUF_INIT, next = BUF_INIT;
     if (!r->is_etcd) {
@@ -145,6 +146,18 @@ static int open_peer_tls(struct server_run *r)
 static int open_client_tls(struct server_run *r)
 {
     return open_tls(r, server_tls_open_client);
+}
+
+/* With a shared CA only current members pass as peers, so a machine whose old ID was removed could
+ * never finish its join. */
+static int check_join_tls(struct server_run *r)
+{
+    if (r->config.server.member.has_join && r->tls.peer_source.admits_clients) {
+        return start_failed(r, "cannot use --join: the peer port accepts client certificates. Use "
+                               "a separate CA for peers (--peer-trusted-ca-file), or list the "
+                               "members' common names in --peer-cert-allowed-cn");
+    }
+    return SERVER_RUN_CONTINUE;
 }
 
 /* The member may wait without a time limit for discovery or a restore. Once it is open, it runs its
@@ -296,7 +309,7 @@ static int join_cluster(struct server_run *r)
         return SERVER_RUN_CONTINUE;
     }
     sc->member.has_initial_corrupt_check = false; /* a new member has no data to compare */
-    if (is_alone) {
+    if (is_alone || sc->member.has_join) {
         return SERVER_RUN_CONTINUE;
     }
     if (server_join(r->env, &r->config, r->is_etcd, &r->joined, &r->error) != 0) {
@@ -371,6 +384,7 @@ static const struct {
     {"PKI", open_pki},
     {"peer TLS", open_peer_tls},
     {"client TLS", open_client_tls},
+    {"TLS for --join", check_join_tls},
     {"addresses", probe_addresses},
     {"descriptors", raise_fd_limit},
     {"SRV discovery", discover_srv},

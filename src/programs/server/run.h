@@ -58,7 +58,7 @@ int server_run(struct server_run *r);
 /* Starts a graceful shutdown. Valid only after on_serving. */
 void server_run_stop(struct server_run *r);
 
-/* For a member with a backup but no data: restores it, or decides that the cluster is new. If the
+/* For a member with a backup but no data: restores it, or decides that the cluster is new. With --join, it may obtain a member ID instead. If the
  * member has data, only removes what an earlier restore left. On an error, r->error explains what
  * to do. */
 MUST_USE int server_auto_restore(struct server_run *r);

@@ -85,6 +85,11 @@ static void on_traced_call_handled(void *arg, struct grpc_call *call, enum grpc_
     tracer_end(s->tracing, call, code, duration_ns);
 }
 
+static void on_join_change(void *arg, const struct autopilot_change *change)
+{
+    audit_join(&((struct server *)arg)->audit, change);
+}
+
 static const struct node_events events = {
     .on_serving = on_serving,
     .on_ended = on_ended,
@@ -93,6 +98,7 @@ static const struct node_events events = {
     .on_conditions = server_conditions,
     .on_rtt = server_metrics_rtt,
     .on_backup_verifiable = server_verifier_start,
+    .on_join_change = on_join_change,
 };
 
 static void process_memory(uint64_t *out_resident, uint64_t *out_virtual)

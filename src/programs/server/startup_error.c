@@ -193,6 +193,21 @@ static void too_many_learners(const struct startup_error *f, struct buf *problem
                           "or remove a learner (`cairnctl member list` shows them)");
 }
 
+/* The files are never moved automatically, because a wrong --wal-dir looks the same. */
+static void unusable_with_join(const struct startup_error *f, struct buf *problem, struct buf *next)
+{
+    if (!f->has_join) {
+        return;
+    }
+    buf_printf(problem, "the data of member %s is unusable", f->name);
+    buf_printf(next,
+               "check the disk (`dmesg`), the mounts and --wal-dir. If the data is corrupt and the "
+               "other members have a quorum, move %s%s%s aside (in Kubernetes, delete the volume "
+               "claim); the member then replaces itself at its next start. Otherwise see "
+               "docs/how-to/recover-from-quorum-loss.md#if-the-surviving-disk-is-corrupt",
+               f->data_dir, f->wal_dir[0] != 0 ? " and " : "", f->wal_dir);
+}
+
 /* The membership is stored in the unusable database, so the advice covers both cases. */
 static void unusable_database(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
@@ -231,6 +246,9 @@ static const struct {
     {"o space left on device", disk_full},
     {"isk quota exceeded", disk_full},
     {"is in use: another process", data_dir_locked},
+    {DB_GENERATION_RECOVERY_HINT, unusable_with_join},
+    {"cannot read the WAL: ", unusable_with_join},
+    {"but there is no WAL in", unusable_with_join},
     {DB_GENERATION_RECOVERY_HINT, unusable_database},
     {": no such file or directory", no_such_file},
     {"couldn't find local name", no_such_name},

@@ -105,6 +105,7 @@ struct compat_db_version compat_db_version_read(struct env_disk *disk, const cha
             semver_is_undecided(schema.cluster_version) && schema.has_storage_version;
         found.version = uses_storage ? schema.storage_version : schema.cluster_version;
         found.consistent_index = schema.consistent_index;
+        found.is_readable = true;
     }
     schema_boot_deinit(&schema);
     bolt_close_readonly(tx);

@@ -42,6 +42,7 @@ MUST_USE int compat_pin_check_snapshot(const struct compat_rules *pin, struct se
 struct compat_db_version {
     struct semver version;
     uint64_t consistent_index;
+    bool is_readable;
 };
 
 /* Reads the cluster version of the database or snapshot file `path`. The storage version counts

@@ -14,11 +14,10 @@
 #include "base/log.h"
 #include "env/data_dir.h"
 #include "membership/initial_cluster.h"
+#include "schema/compat_pin.h"
 #include "wal/wal.h"
 
 enum {
-    POLL_PERIOD_MS = 1000,    /* between two polls of the peers */
-    LIST_PERIOD_MS = 5000,    /* between two listings of the repository */
     REPORT_PERIOD_MS = 10000, /* between two progress messages */
     FIRST_CALL_MS = 15000,    /* timeout of the first listing: a network file system may hang */
     /* time for a cluster that has just elected its first leader to start serving */
@@ -114,18 +113,16 @@ static void flags_ids_compute(struct auto_restore *ar)
     buf_deinit(&ignored);
 }
 
-/* Fills `newest` for RESTORE_REPO_HAS_BACKUP, and `detail` as described for
- * restore_startup.repo_detail. */
-static enum restore_repo_state repository_inspect(struct auto_restore *ar, struct buf *newest,
-                                                  struct buf *detail)
+enum restore_repo_state auto_restore_inspect(struct auto_restore *ar, struct buf *newest,
+                                             struct buf *error)
 {
     if (ar->fetch.store == NULL) {
-        buf_append_cstr(detail, "CAIRN_RESTORE is set, but neither CAIRN_BACKUP_TO nor "
-                                "CAIRN_RESTORE_FROM names a repository");
+        buf_append_cstr(error, "CAIRN_RESTORE is set, but neither CAIRN_BACKUP_TO nor "
+                               "CAIRN_RESTORE_FROM names a repository");
         return RESTORE_REPO_UNREACHABLE;
     }
     ar->fetch.call.timeout_ms = ar->destination.call.timeout_ms = FIRST_CALL_MS;
-    int err = auto_restore_list(ar, detail);
+    int err = auto_restore_list(ar, error);
     ar->fetch.call.timeout_ms = ar->destination.call.timeout_ms = 0;
     if (err != 0) {
         return RESTORE_REPO_UNREACHABLE;
@@ -137,11 +134,11 @@ static enum restore_repo_state repository_inspect(struct auto_restore *ar, struc
     if (ar->timeline_count > 0) {
         char name[BACKUP_NAME_BYTES];
         backup_timeline_name(&ar->timelines[0].timeline, name);
-        buf_append_cstr(detail, name);
-    } else if (backup_repository_first_object(&ar->fetch, detail, detail) != 0) {
+        buf_append_cstr(error, name);
+    } else if (backup_repository_first_object(&ar->fetch, error, error) != 0) {
         return RESTORE_REPO_UNREACHABLE;
     }
-    return detail->len > 0 ? RESTORE_REPO_UNUSABLE : RESTORE_REPO_EMPTY;
+    return error->len > 0 ? RESTORE_REPO_UNUSABLE : RESTORE_REPO_EMPTY;
 }
 
 static const char *restoring_peer(const struct auto_restore *ar)
@@ -160,7 +157,7 @@ static enum restore_action startup_decide(struct auto_restore *ar)
     struct buf detail = BUF_INIT;
     struct buf newest = BUF_INIT;
     struct buf urls = BUF_INIT;
-    enum restore_repo_state repo_state = repository_inspect(ar, &newest, &detail);
+    enum restore_repo_state repo_state = auto_restore_inspect(ar, &newest, &detail);
     auto_restore_poll_peers(ar);
     strv_join(&urls, ar->options.peer_urls, ",");
     struct restore_startup s = {
@@ -195,8 +192,7 @@ static enum restore_action startup_decide(struct auto_restore *ar)
 
 /* ---- progress ---- */
 
-/* Publishes ar->status.  Returns false if the last report is too recent. */
-static bool status_report(struct auto_restore *ar, const char *prefix)
+bool auto_restore_status_report(struct auto_restore *ar, const char *prefix)
 {
     uint64_t now = env_mono_ms(ar->env);
     if (ar->reported_ms != 0 && now - ar->reported_ms < REPORT_PERIOD_MS) {
@@ -219,17 +215,17 @@ static void on_progress(void *arg, size_t done, size_t count)
     ar->objects_total = count;
     buf_clear(&ar->status);
     buf_printf(&ar->status, "restoring from the backup, %zu of %zu objects", done, count);
-    if (status_report(ar, "")) {
+    if (auto_restore_status_report(ar, "")) {
         log_info("restoring from the backup", LOG_U64("objects", done),
                  LOG_U64("total-objects", count));
     }
 }
 
-static void waiting_report(struct auto_restore *ar, struct buf *error)
+void auto_restore_waiting_report(struct auto_restore *ar, struct buf *error)
 {
     buf_clear(&ar->status);
     buf_append_slice(&ar->status, buf_slice(error));
-    if (status_report(ar, "restored, waiting to start: ")) {
+    if (auto_restore_status_report(ar, "restored, waiting to start: ")) {
         log_warn("restored data is ready; waiting to start", LOG_STR("reason", buf_cstr(error)));
     }
 }
@@ -269,7 +265,7 @@ static bool is_outdated(struct auto_restore *ar)
 {
     struct buf error = BUF_INIT;
     uint64_t now = env_mono_ms(ar->env);
-    if (ar->last_end_ms != 0 && now - ar->listed_ms < LIST_PERIOD_MS) {
+    if (ar->last_end_ms != 0 && now - ar->listed_ms < AUTO_RESTORE_LIST_PERIOD_MS) {
         return false;
     }
     if (auto_restore_list(ar, &error) != 0) {
@@ -366,6 +362,9 @@ static bool is_expected_to_join(const struct auto_restore *ar)
 static int abandon_restore(struct auto_restore *ar, struct buf *error)
 {
     auto_restore_discard(ar);
+    if (ar->options.config->has_join) {
+        return ERR_EXISTS; /* join.c continues with the running members */
+    }
     enum restore_action action = startup_decide(ar);
     if (action == RESTORE_ACTION_START && is_expected_to_join(ar)) {
         log_info("the cluster is still running and expects this member; joining it instead of "
@@ -411,9 +410,7 @@ static int reconcile(struct auto_restore *ar, const struct restore_barrier *r, s
     return rebuild(ar, error, newer->revision > r->plan.revision ? exact : ar->target);
 }
 
-/* One poll.  Returns 0 when the member may start, and ERR_AGAIN to keep waiting. After 0, the member
- * is no longer staged if it must join a running cluster instead. */
-static int barrier_step(struct auto_restore *ar, struct buf *error)
+int auto_restore_barrier_step(struct auto_restore *ar, struct buf *error)
 {
     ensure(ar->is_staged && ar->net != NULL);
     struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX];
@@ -450,15 +447,15 @@ static int barrier_wait(struct auto_restore *ar)
     struct buf reason = BUF_INIT;
     int err;
     ar->reported_ms = 0;
-    while ((err = barrier_step(ar, &reason)) == ERR_AGAIN) {
+    while ((err = auto_restore_barrier_step(ar, &reason)) == ERR_AGAIN) {
         if (ar->options.is_canceled != NULL && ar->options.is_canceled(ar->options.arg)) {
             buf_append_cstr(ar->error, "the restore was canceled");
             err = ERR_CLOSED;
             break;
         }
-        waiting_report(ar, &reason);
+        auto_restore_waiting_report(ar, &reason);
         buf_clear(&reason);
-        auto_restore_pause(ar, POLL_PERIOD_MS);
+        auto_restore_pause(ar, AUTO_RESTORE_POLL_PERIOD_MS);
     }
     buf_deinit(&reason);
     return err;
@@ -466,9 +463,7 @@ static int barrier_wait(struct auto_restore *ar)
 
 /* ---- the whole restore ---- */
 
-/* Returns true if an earlier start staged a member that is still wanted: the settings are
- * unchanged or removed, or its cluster is already running. */
-static bool resume(struct auto_restore *ar)
+bool auto_restore_resume(struct auto_restore *ar)
 {
     ensure(!ar->is_staged && ar->plan.len == 0);
     if (!restore_staging_is_ready(&ar->options.staging, &ar->plan) ||
@@ -490,8 +485,7 @@ static bool resume(struct auto_restore *ar)
     return has_started;
 }
 
-/* An earlier start may have staged the member with a different pin. */
-static int staged_pin_check(struct auto_restore *ar)
+int auto_restore_staged_pin_check(struct auto_restore *ar)
 {
     char *dir = restore_staging_data_dir(&ar->options.staging);
     char *file = data_dir_path(dir, DATA_DIR_DB);
@@ -501,9 +495,23 @@ static int staged_pin_check(struct auto_restore *ar)
     return err;
 }
 
+int auto_restore_activate(struct auto_restore *ar, struct auto_restore_result *out)
+{
+    ensure(ar->is_staged && ar->net == NULL);
+    int err = restore_staging_install(&ar->options.staging, ar->error);
+    if (err == 0) {
+        success_report(ar);
+        *out = (struct auto_restore_result){.is_restored = true,
+                                            .cluster_id = ar->staged.plan.cluster_id,
+                                            .revision = ar->staged.plan.revision,
+                                            .start_revision = (int64_t)ar->staged.start_revision};
+    }
+    return err;
+}
+
 static int restore(struct auto_restore *ar, struct auto_restore_result *out)
 {
-    int err = ar->is_staged ? staged_pin_check(ar) : 0;
+    int err = ar->is_staged ? auto_restore_staged_pin_check(ar) : 0;
     err = err != 0 ? err : auto_restore_listen(ar);
     err = err != 0 || ar->is_staged ? err : auto_restore_stage(ar, ar->target);
     err = err != 0 ? err : barrier_wait(ar);
@@ -512,26 +520,23 @@ static int restore(struct auto_restore *ar, struct auto_restore_result *out)
         ensure(is_expected_to_join(ar)); /* I1 */
         return restore_staging_clear(&ar->options.staging, ar->error);
     }
-    err = err != 0 ? err : restore_staging_install(&ar->options.staging, ar->error);
-    if (err == 0) {
-        success_report(ar);
-        *out =
-            (struct auto_restore_result){true, ar->staged.plan.cluster_id, ar->staged.plan.revision,
-                                         (int64_t)ar->staged.start_revision};
-    }
-    return err;
+    return err != 0 ? err : auto_restore_activate(ar, out);
 }
 
 static int decide(struct auto_restore *ar, struct auto_restore_result *out)
 {
     bool has_repository = ar->fetch.store != NULL;
     int err = mode_parse(ar);
+    if (err == 0 && ar->options.config->has_join) {
+        return auto_restore_join(ar, out);
+    }
     if (err != 0 || (!has_repository && ar->mode != RESTORE_MODE_RESTORE)) {
         return err;
     }
-    enum restore_action action = ar->mode == RESTORE_MODE_NONE  ? RESTORE_ACTION_START
-                                 : has_repository && resume(ar) ? RESTORE_ACTION_RESTORE
-                                                                : startup_decide(ar);
+    enum restore_action action = ar->mode == RESTORE_MODE_NONE ? RESTORE_ACTION_START
+                                 : has_repository && auto_restore_resume(ar)
+                                     ? RESTORE_ACTION_RESTORE
+                                     : startup_decide(ar);
     if (action == RESTORE_ACTION_EXIT) {
         return ERR_EXISTS;
     }
@@ -550,6 +555,7 @@ int auto_restore_run(const struct auto_restore_options *options, struct auto_res
     ar->member = &options->config->driver;
     ar->had_data_dir = env_exists(options->staging.disk, options->staging.data_dir);
     ar->error = error;
+    ar->is_restoring = !options->config->has_join;
     ar->fetch = ar->destination = options->source;
     ar->fetch.on_progress = on_progress;
     ar->fetch.arg = ar;
@@ -566,29 +572,42 @@ int auto_restore_run(const struct auto_restore_options *options, struct auto_res
     buf_deinit(&ar->settings);
     buf_deinit(&ar->plan);
     buf_deinit(&ar->status);
+    buf_deinit(&ar->repo_newest);
+    buf_deinit(&ar->repo_detail);
+    buf_deinit(&ar->restore_error);
     mem_free(ar);
     return err;
 }
 
 /* ---- a machine with data ---- */
 
-static bool has_data(const struct restore_staging *b)
+/* A first start that was interrupted before it created the WAL leaves such a file. */
+static bool is_empty_database(struct env_disk *disk, const char *path)
+{
+    struct env_stat st;
+    struct compat_db_version found = compat_db_version_read(disk, path);
+    return found.is_readable ? found.consistent_index == 0
+                             : disk->ops->stat(disk, path, &st) == 0 && st.size == 0;
+}
+
+bool auto_restore_has_data(const struct restore_staging *b, bool has_join)
 {
     struct buf plan = BUF_INIT;
     char *wal = data_dir_wal(b->data_dir, b->wal_dir);
     char *db = data_dir_path(b->data_dir, DATA_DIR_DB);
     /* A restore copies the WAL to --wal-dir before it activates the member. */
-    bool has = env_exists(b->disk, db) ||
-               (wal_exists(b->disk, wal) && !restore_staging_is_ready(b, &plan));
+    bool has_wal = wal_exists(b->disk, wal);
+    bool has = env_exists(b->disk, db) ? has_wal || !has_join || !is_empty_database(b->disk, db)
+                                       : has_wal && !restore_staging_is_ready(b, &plan);
     mem_free(wal);
     mem_free(db);
     buf_deinit(&plan);
     return has;
 }
 
-bool auto_restore_is_needed(const struct restore_staging *b)
+bool auto_restore_is_needed(const struct restore_staging *b, bool has_join)
 {
-    if (!has_data(b)) {
+    if (!auto_restore_has_data(b, has_join)) {
         return true;
     }
     struct buf error = BUF_INIT;

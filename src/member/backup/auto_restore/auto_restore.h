@@ -53,17 +53,21 @@ struct auto_restore_options {
 };
 
 struct auto_restore_result {
-    bool is_restored; /* false: start as a new or joining member; the other fields are 0 */
-    uint64_t cluster_id;
+    bool is_restored;       /* false: start as a new or joining member */
+    uint64_t cluster_id;    /* if restored or admitted */
     int64_t revision;       /* of the recovery point */
     int64_t start_revision; /* first revision of the restored cluster */
+    /* With --join, unless is_restored is set, one of the next two is. */
+    bool has_found_data;                /* the member's data appeared while the machine waited */
+    uint64_t member_id;                 /* the leader has admitted the machine under this ID */
+    enum compat_version compat_version; /* of the cluster that admitted it */
 };
 
 /* Returns true if the member has no data, so that auto_restore_run must be called. Otherwise
- * removes what an earlier restore left in the data directory. Blocks on the disk. */
-bool auto_restore_is_needed(const struct restore_staging *b);
+ * removes what an earlier restore left in the data directory. With `has_join`, a database without entries and without a WAL is not data. Blocks on the disk. */
+bool auto_restore_is_needed(const struct restore_staging *b, bool has_join);
 
-/* Runs the automatic restore. Blocks until all peers agree, without a time limit.
+/* Runs the automatic restore. Blocks until all peers agree, without a time limit. With --join it also blocks in the cases in which it would otherwise fail or start a new cluster, until the leader admits the machine (join.c).
  *
  * Returns 0 if the member may start. Otherwise it must not: ERR_EXISTS for a refusal, ERR_CLOSED if
  * canceled, ERR_INVALID for a bad setting, an error of backup_timeline_choose or

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The HTTP and gRPC handlers of a machine while it restores. Only members may read /cairn/restore
+ * The HTTP and gRPC handlers of a machine while it restores or waits to join. Only members may read /cairn/restore
  * (peer/access.h).
  */
 #include <string.h>
@@ -53,6 +53,7 @@ static void on_restore(void *arg, struct net_http_req *req)
     if (ar->is_staged) {
         status = ar->staged;
     }
+    status.request_nonce = ar->request_nonce;
     status.objects_done = ar->objects_done;
     status.objects_total = ar->objects_total;
     restore_barrier_status_encode(&status, &out);
@@ -70,16 +71,18 @@ static void on_ready(void *arg, struct net_http_req *req)
 {
     struct auto_restore *ar = arg;
     struct buf out = BUF_INIT;
-    buf_printf(&out, "[-]restore failed: %s\n", buf_cstr(&ar->status));
+    buf_printf(&out, "[-]%s failed: %s\n", ar->is_restoring ? "restore" : "join",
+               buf_cstr(&ar->status));
     respond(req, 503, "text/plain; charset=utf-8", buf_slice(&out));
     buf_deinit(&out);
 }
 
 static void on_health(void *arg, struct net_http_req *req)
 {
-    (void)arg;
+    const struct auto_restore *ar = arg;
     respond(req, 503, "application/json",
-            SLICE_LIT("{\"health\":\"false\",\"reason\":\"RESTORING\"}"));
+            ar->is_restoring ? SLICE_LIT("{\"health\":\"false\",\"reason\":\"RESTORING\"}")
+                             : SLICE_LIT("{\"health\":\"false\",\"reason\":\"JOINING\"}"));
 }
 
 /* Fails every gRPC call with UNAVAILABLE, so that clients retry or use another endpoint. The
@@ -88,7 +91,8 @@ static void on_call(void *arg, struct grpc_error *e)
 {
     struct auto_restore *ar = arg;
     const char *status = buf_cstr(&ar->status);
-    grpc_error_set(e, GRPC_UNAVAILABLE, "cairn: this member is restoring from the backup: %.*s",
+    grpc_error_set(e, GRPC_UNAVAILABLE, "cairn: this member is %s: %.*s",
+                   ar->is_restoring ? "restoring from the backup" : "waiting to join its cluster",
                    (int)strcspn(status, ";"), status);
 }
 
@@ -105,7 +109,7 @@ int auto_restore_listen(struct auto_restore *ar)
         {.prefix = "/readyz", .buffers_body = true, .on_request = on_ready, .arg = ar},
         {.prefix = "/health", .buffers_body = true, .on_request = on_health, .arg = ar}};
     ar->peer_handler = (struct net_http_handler){
-        .prefix = "/cairn/restore", .buffers_body = true, .on_request = on_restore, .arg = ar};
+        .prefix = BARRIER_STATUS_PATH, .buffers_body = true, .on_request = on_restore, .arg = ar};
     peer_access_init(&ar->access, ar->env, ar->options.config->allows_insecure_extensions,
                      member_urls, ar);
     memcpy(ar->health_handlers, health_handlers, sizeof(health_handlers));

@@ -11,7 +11,11 @@
 #include "net/server.h"
 #include "peer/access.h"
 
-enum { AUTO_RESTORE_HEALTH_HANDLERS = 3 };
+enum {
+    AUTO_RESTORE_HEALTH_HANDLERS = 3,
+    AUTO_RESTORE_POLL_PERIOD_MS = 1000, /* between two polls of the peers */
+    AUTO_RESTORE_LIST_PERIOD_MS = 5000, /* between two listings of the repository */
+};
 
 /* Another machine, and the result of its last poll. */
 struct auto_restore_peer {
@@ -24,6 +28,7 @@ struct auto_restore_peer {
     struct buf body; /* its /cairn/restore response; `status` borrows from it */
     struct restore_barrier_status status;
     struct restore_live_peer live;
+    struct buf failure;        /* why it is unreachable or forbidden */
     struct buf added_settings; /* `live` borrows it */
 };
 
@@ -60,6 +65,17 @@ struct auto_restore {
     bool is_staged;
     struct buf plan;
     struct restore_barrier_status staged; /* borrows from `plan` */
+
+    /* With --join. */
+    bool is_restoring;                  /* false: it waits to join; always true without --join */
+    uint64_t request_nonce;             /* see restore_barrier_status */
+    enum restore_repo_state repo_state; /* this and the texts are from auto_restore_inspect */
+    struct buf repo_newest;
+    struct buf repo_detail;
+    uint64_t repo_refresh_ms; /* when they become outdated */
+    struct buf restore_error; /* of the last failed restore */
+    uint64_t retry_ms;        /* the current pause after such a failure */
+    uint64_t retry_at_ms;
 
     struct auto_restore_peer peers[BARRIER_MEMBERS_MAX];
     size_t peer_count;
@@ -103,6 +119,42 @@ static inline struct backup_fetch *auto_restore_reservation_repo(struct auto_res
 {
     return ar->destination.store != NULL ? &ar->destination : &ar->fetch;
 }
+
+/* Returns 64 random bits. */
+static inline uint64_t auto_restore_random(const struct auto_restore *ar)
+{
+    uint64_t n;
+    ar->env->rand->ops->fill(ar->env->rand, &n, sizeof(n));
+    return n;
+}
+
+/* auto_restore.c */
+/* Returns the opposite of auto_restore_is_needed, and removes nothing. */
+bool auto_restore_has_data(const struct restore_staging *b, bool has_join);
+/* Reads the repository. Fills `newest` for RESTORE_REPO_HAS_BACKUP, and `error` as described for
+ * restore_startup.repo_detail. */
+enum restore_repo_state auto_restore_inspect(struct auto_restore *ar, struct buf *newest,
+                                             struct buf *error);
+/* Publishes ar->status. Returns false if the last report is too recent. */
+bool auto_restore_status_report(struct auto_restore *ar, const char *prefix);
+/* Reports why a restored member waits at the barrier. */
+void auto_restore_waiting_report(struct auto_restore *ar, struct buf *error);
+/* Returns true, and sets is_staged, if an earlier start staged a member that is still wanted: the
+ * settings are unchanged or removed, or its cluster is already running. */
+bool auto_restore_resume(struct auto_restore *ar);
+/* auto_restore_pin_check for the staged member, which an earlier start may have built with a
+ * different pin. */
+MUST_USE int auto_restore_staged_pin_check(struct auto_restore *ar);
+/* One poll at the barrier. Returns 0 when the member may start, and ERR_AGAIN, with the reason in
+ * the empty `error`, to keep waiting. After 0, the member is no longer staged if it must join a
+ * running cluster instead. */
+MUST_USE int auto_restore_barrier_step(struct auto_restore *ar, struct buf *error);
+/* Moves the staged member into place and fills *out. */
+MUST_USE int auto_restore_activate(struct auto_restore *ar, struct auto_restore_result *out);
+
+/* join.c */
+/* The whole startup with --join. Results are those of auto_restore_run. */
+MUST_USE int auto_restore_join(struct auto_restore *ar, struct auto_restore_result *out);
 
 /* stage.c */
 /* Lists the repositories, and updates timelines, min_start_revision and destination_timeline. */

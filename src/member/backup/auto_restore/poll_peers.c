@@ -5,6 +5,7 @@
  *
  * Invariant: each peer completes a poll once, and the peer list does not change during a poll.
  */
+#include "autopilot/protocol.h"
 #include "backup/auto_restore/internal.h"
 #include "membership/initial_cluster.h"
 #include "membership/join.h"
@@ -21,6 +22,7 @@ void auto_restore_peers_free(struct auto_restore *ar)
         mem_free(ar->peers[i].name);
         strv_deinit(&ar->peers[i].urls);
         buf_deinit(&ar->peers[i].body);
+        buf_deinit(&ar->peers[i].failure);
         buf_deinit(&ar->peers[i].added_settings);
     }
     ar->peer_count = 0;
@@ -114,6 +116,8 @@ static void on_members(void *arg, const struct net_response *a)
         }
         find_added_settings(peer, &ms);
         membership_deinit(&ms);
+    } else {
+        autopilot_failure_describe(a, &peer->failure);
     }
     poll_done(peer);
 }
@@ -124,12 +128,9 @@ static void on_status(void *arg, const struct net_response *a)
 {
     struct auto_restore_peer *peer = arg;
     ensure(peer->state == BARRIER_PEER_UNREACHABLE);
-    if (a->err != 0) {
-        poll_done(peer);
-        return;
-    }
-    if (a->status == 403) {
-        peer->state = BARRIER_PEER_FORBIDDEN;
+    if (a->err != 0 || a->status == 403) {
+        peer->state = a->err != 0 ? BARRIER_PEER_UNREACHABLE : BARRIER_PEER_FORBIDDEN;
+        autopilot_failure_describe(a, &peer->failure);
         poll_done(peer);
         return;
     }
@@ -141,6 +142,8 @@ static void on_status(void *arg, const struct net_response *a)
     if (restore_barrier_status_decode(buf_slice(&peer->body), &peer->status) == 0 &&
         slice_equal_cstr(peer->status.name, peer->name)) {
         peer->state = BARRIER_PEER_WAITING;
+    } else {
+        buf_append_cstr(&peer->failure, "a machine with another name responds there");
     }
     poll_done(peer);
 }
@@ -157,7 +160,7 @@ void auto_restore_poll_peers(struct auto_restore *ar)
     buf_deinit(&members);
     ar->requests_in_flight = ar->peer_count;
     for (size_t i = 0; i < ar->peer_count; i++) {
-        request_start(&ar->peers[i], "/cairn/restore", on_status);
+        request_start(&ar->peers[i], BARRIER_STATUS_PATH, on_status);
     }
     while (ar->requests_in_flight > 0) {
         auto_restore_wait(ar);

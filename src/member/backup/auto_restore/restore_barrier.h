@@ -14,7 +14,7 @@
  *   when every other machine waits with the same plan. It may also start as soon as one peer runs
  *   in the restored cluster, because that peer has seen all machines wait.
  *
- * Each machine publishes its plan at the endpoint /cairn/restore.
+ * Each machine publishes its plan at the endpoint /cairn/restore (membership/barrier_status.h).
  *
  * Invariants:
  * - I1: A plan is on disk before it is published, and is removed when the member is activated. A
@@ -30,8 +30,9 @@
 #define BACKUP_AUTO_RESTORE_RESTORE_BARRIER_H
 
 #include "backup/repository/types.h"
+#include "membership/barrier_status.h"
 
-enum { BARRIER_STATUS_BYTES_MAX = 64 << 10, BARRIER_MEMBERS_MAX = 64 };
+enum { BARRIER_MEMBERS_MAX = 64 };
 
 /* ---- the startup decision ---- */
 
@@ -85,17 +86,6 @@ enum restore_action restore_startup_decide(const struct restore_startup *s, stru
 
 /* ---- the barrier ---- */
 
-/* The cluster that a machine has staged and waits for. */
-struct restore_barrier_plan {
-    uint64_t cluster_id; /* of the new cluster; 0: not known yet */
-    int64_t revision;
-    int64_t time_s;
-    struct slice members; /* in the format of --initial-cluster */
-    /* restore_state_hash, or 0.  If set, it is compared instead of time_s, which keeps advancing
-     * while the source of a clone is idle. */
-    uint64_t state_hash;
-};
-
 enum restore_barrier_peer_state {
     BARRIER_PEER_UNREACHABLE,
     BARRIER_PEER_FORBIDDEN, /* is restoring, but does not accept this machine as a member */
@@ -144,25 +134,5 @@ bool restore_barrier_is_split(const struct restore_barrier *r);
 /* Returns the plan with the newest recovery point among the waiting machines, or NULL if none is
  * newer than the local plan. */
 const struct restore_barrier_plan *restore_barrier_newer_plan(const struct restore_barrier *r);
-
-/* ---- the status document ---- */
-
-/* The body of /cairn/restore. The same text is the plan file, which survives a restart. */
-struct restore_barrier_status {
-    struct slice name;
-    struct slice settings; /* the settings that the plan was derived from */
-    uint32_t timeline;
-    struct restore_barrier_plan plan;
-    uint64_t objects_done;
-    uint64_t objects_total;
-    uint64_t start_revision; /* first revision of the new cluster; 0 in plans of version 0.2.0 */
-    uint64_t attempt;        /* for the reservation (backup/recovery/reservation.c) */
-};
-
-/* Appends the status as lines of the form "key value". */
-void restore_barrier_status_encode(const struct restore_barrier_status *p, struct buf *out);
-/* Parses a status and skips unknown keys. The slices of *out borrow from `text`. Returns 0 or
- * ERR_MALFORMED. */
-MUST_USE int restore_barrier_status_decode(struct slice text, struct restore_barrier_status *out);
 
 #endif

@@ -57,13 +57,6 @@ int auto_restore_list(struct auto_restore *ar, struct buf *error)
     return 0;
 }
 
-static uint64_t random_u64(const struct auto_restore *ar)
-{
-    uint64_t n;
-    ar->env->rand->ops->fill(ar->env->rand, &n, sizeof(n));
-    return n;
-}
-
 /* ---- building the directory on the worker pool ---- */
 
 struct stage_job {
@@ -153,7 +146,7 @@ static int cluster_derive(struct auto_restore *ar, const char *file, const struc
             ar->options.start_revision != 0 ? ar->options.start_revision : ar->min_start_revision;
         err = backup_restored_init(&spec, start_revision, out, ar->error);
     }
-    if (err == ERR_INVALID && ar->member->is_join) {
+    if (err == ERR_INVALID && ar->member->is_join && !ar->options.config->has_join) {
         buf_append_cstr(ar->error, ". " RESTORE_JOIN_ADVICE);
     }
     if (err == ERR_INVALID && !ar->options.has_restore_from) {
@@ -183,7 +176,7 @@ static int plan_write(struct auto_restore *ar, const struct backup_point *p,
         .plan = {h->cluster.cluster_id, p->revision, p->time_s, buf_slice(&h->cluster.members),
                  state_hash},
         .start_revision = (uint64_t)h->start_revision,
-        .attempt = random_u64(ar),
+        .attempt = auto_restore_random(ar),
     };
     buf_clear(&ar->plan);
     restore_barrier_status_encode(&status, &ar->plan);
@@ -267,7 +260,8 @@ static int start_revision_check(struct auto_restore *ar)
                    ar->options.start_revision, ar->min_start_revision);
         err = ERR_EXISTS;
     } else if (ar->options.start_revision == 0 && !ar->is_writable) {
-        err = backup_reservation_probe(auto_restore_reservation_repo(ar), random_u64(ar), &text);
+        err = backup_reservation_probe(auto_restore_reservation_repo(ar), auto_restore_random(ar),
+                                       &text);
         ar->is_writable = err == 0;
         if (err != 0) {
             buf_printf(ar->error,

@@ -1,0 +1,98 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "membership/barrier_status.h"
+
+#include <inttypes.h>
+
+#include "base/err.h"
+#include "base/gocompat.h"
+#include "base/hex.h"
+
+static void line_add(struct buf *out, const char *key, struct slice value)
+{
+    buf_printf(out, "%s ", key);
+    buf_append_slice(out, value);
+    buf_append_byte(out, '\n');
+}
+
+void restore_barrier_status_encode(const struct restore_barrier_status *p, struct buf *out)
+{
+    line_add(out, "name", p->name);
+    line_add(out, "asked", p->settings);
+    line_add(out, "members", p->plan.members);
+    buf_printf(out,
+               "life %" PRIu32 "\ncluster %" PRIx64 "\nrevision %" PRId64 "\ntime %" PRId64
+               "\ndone %" PRIu64 "\nof %" PRIu64 "\n",
+               p->timeline, p->plan.cluster_id, p->plan.revision, p->plan.time_s, p->objects_done,
+               p->objects_total);
+    buf_printf(out, "fence %" PRIu64 "\nattempt %" PRIu64 "\nstate %" PRIu64 "\n",
+               p->start_revision, p->attempt, p->plan.state_hash);
+    if (p->request_nonce != 0) {
+        buf_printf(out, "request %" PRIu64 "\n", p->request_nonce);
+    }
+}
+
+static int field_decode(struct restore_barrier_status *p, struct slice key, struct slice value)
+{
+    const struct {
+        const char *key;
+        struct slice *text;
+    } texts[] = {{"name", &p->name}, {"asked", &p->settings}, {"members", &p->plan.members}};
+    uint64_t timeline = p->timeline;
+    uint64_t revision = (uint64_t)p->plan.revision;
+    uint64_t time = (uint64_t)p->plan.time_s;
+    const struct {
+        const char *key;
+        uint64_t *number;
+        int bits;
+    } numbers[] = {{"life", &timeline, 16},
+                   {"revision", &revision, 53},
+                   {"time", &time, 38},
+                   {"done", &p->objects_done, 64},
+                   {"of", &p->objects_total, 64},
+                   {"fence", &p->start_revision, 53},
+                   {"attempt", &p->attempt, 64},
+                   {"state", &p->plan.state_hash, 64},
+                   {"request", &p->request_nonce, 64}};
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+        if (slice_equal_cstr(key, texts[i].key)) {
+            *texts[i].text = value;
+        }
+    }
+    int err = slice_equal_cstr(key, "cluster") ? hex_parse(value, &p->plan.cluster_id) : 0;
+    for (size_t i = 0; err == 0 && i < ARRAY_LEN(numbers); i++) {
+        if (slice_equal_cstr(key, numbers[i].key)) {
+            err = gocompat_parse_uint(value, 10, numbers[i].bits, numbers[i].number);
+        }
+    }
+    p->timeline = (uint32_t)timeline;
+    p->plan.revision = (int64_t)revision;
+    p->plan.time_s = (int64_t)time;
+    return err;
+}
+
+int restore_barrier_status_decode(struct slice text, struct restore_barrier_status *out)
+{
+    struct restore_barrier_status p = {0};
+    if (text.len > BARRIER_STATUS_BYTES_MAX) {
+        return ERR_MALFORMED;
+    }
+    while (text.len > 0) {
+        const uint8_t *end = memchr(text.data, '\n', text.len);
+        const uint8_t *space =
+            end == NULL ? NULL : memchr(text.data, ' ', (size_t)(end - text.data));
+        if (space == NULL) {
+            return ERR_MALFORMED;
+        }
+        struct slice key = slice_make(text.data, (size_t)(space - text.data));
+        struct slice value = slice_make(space + 1, (size_t)(end - space - 1));
+        if (field_decode(&p, key, value) != 0) {
+            return ERR_MALFORMED;
+        }
+        text = slice_skip(text, (size_t)(end - text.data) + 1);
+    }
+    if (p.name.len == 0) {
+        return ERR_MALFORMED;
+    }
+    *out = p;
+    return 0;
+}

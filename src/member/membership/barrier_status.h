@@ -1,0 +1,47 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The status that a machine without data publishes on its peer port. Other empty machines read it
+ * to agree on a restored cluster, and the leader reads it before it admits the machine.
+ *
+ * Thread: any. See test/unit/backup/restore_barrier_test.c, test/fuzz/restore_barrier_fuzz.c.
+ */
+#ifndef MEMBERSHIP_BARRIER_STATUS_H
+#define MEMBERSHIP_BARRIER_STATUS_H
+
+#include "base/buf.h"
+
+#define BARRIER_STATUS_PATH "/cairn/restore"
+
+enum { BARRIER_STATUS_BYTES_MAX = 64 << 10 };
+
+/* The cluster that a machine has staged and waits for. */
+struct restore_barrier_plan {
+    uint64_t cluster_id; /* of the new cluster; 0: not known yet */
+    int64_t revision;
+    int64_t time_s;
+    struct slice members; /* in the format of --initial-cluster */
+    /* restore_state_hash, or 0.  If set, it is compared instead of time_s, which keeps advancing
+     * while the source of a clone is idle. */
+    uint64_t state_hash;
+};
+
+/* The body of /cairn/restore. The same text is the plan file, which survives a restart. */
+struct restore_barrier_status {
+    struct slice name;
+    struct slice settings; /* the settings that the plan was derived from */
+    uint32_t timeline;
+    struct restore_barrier_plan plan;
+    uint64_t objects_done;
+    uint64_t objects_total;
+    uint64_t start_revision; /* first revision of the new cluster; 0 in plans of version 0.2.0 */
+    uint64_t attempt;        /* for the reservation (backup/recovery/reservation.c) */
+    uint64_t request_nonce;  /* of the machine's pending request for /cairn/join; 0: none */
+};
+
+/* Appends the status as lines of the form "key value". */
+void restore_barrier_status_encode(const struct restore_barrier_status *p, struct buf *out);
+/* Parses a status and skips unknown keys. The slices of *out borrow from `text`. Returns 0 or
+ * ERR_MALFORMED. */
+MUST_USE int restore_barrier_status_decode(struct slice text, struct restore_barrier_status *out);
+
+#endif
