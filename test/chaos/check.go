@@ -39,6 +39,7 @@ var checkers = []struct {
 	{"hashes", checkHashes},
 	{"restores", checkRestores},
 	{"backup", checkBackup},
+	{"identities", checkIdentities},
 	{"exits", checkExits},
 	{"progress", checkProgress},
 }
@@ -87,6 +88,20 @@ func checkRestores(h *history, log *eventLog) (v verdict) {
 	}
 	v.summary = fmt.Sprintf("%d restores compared, %d refused in a gap", len(h.Restores)-refused, refused)
 	v.requireEvidence("restores", len(h.Restores)-refused, 1)
+	return v
+}
+
+// checkIdentities requires that no member ID starts on two disks. The second disk would lack the first one's votes.
+func checkIdentities(h *history, _ *eventLog) (v verdict) {
+	disks := map[string]string{}
+	for _, s := range h.Starts {
+		if disk, isKnown := disks[s.ID]; isKnown && disk != s.Disk {
+			v.failf("member ID %s started on two disks: %s and %s", s.ID, disk, s.Disk)
+		}
+		disks[s.ID] = s.Disk
+	}
+	v.summary = fmt.Sprintf("%d starts of %d member IDs", len(h.Starts), len(disks))
+	v.requireEvidence("starts", len(h.Starts), 1)
 	return v
 }
 

@@ -200,15 +200,20 @@ func startAll(members []*member) (err error) {
 
 // leader returns the index of a member that considers itself the leader, or 0 if there is none.
 func (c *cluster) leader() int {
+	index, _ := c.findLeader()
+	return index
+}
+
+func (c *cluster) findLeader() (index int, found bool) {
 	for i, m := range c.members {
 		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 		status, err := m.maintenance().Status(ctx, &pb.StatusRequest{})
 		cancel()
 		if err == nil && status.Leader == status.Header.MemberId {
-			return i
+			return i, true
 		}
 	}
-	return 0
+	return 0, false
 }
 
 func (c *cluster) except(excluded ...*member) []*member {

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -40,8 +39,7 @@ func (f *fault) replace(m *member, pause time.Duration) error {
 		return err
 	}
 	time.Sleep(pause)
-	kill(m)
-	if err := os.RemoveAll(m.dataDir()); err != nil {
+	if err := m.erase(); err != nil {
 		return err
 	}
 	err = f.reconcile(m, "add", func(ctx context.Context, via *clientv3.Client, entry *pb.Member, _ string) (err error) {

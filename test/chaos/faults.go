@@ -18,6 +18,10 @@ type faultKind struct {
 	isAlone bool
 	// awaitsRestore makes the run wait for a check of the backup rule after the episode.
 	awaitsRestore bool
+	// needsJoin makes all members run with --join before the episode.
+	needsJoin bool
+	// extraEpisodes is the number of additional episodes that the fault gets in each round of all faults.
+	extraEpisodes int
 	// inject applies the fault, holds it and heals it.
 	inject func(*fault) error
 	// probe verifies, on the running cluster, that this machine supports the fault. It may be nil.
@@ -56,6 +60,9 @@ var faultKinds = []*faultKind{
 		unsuitable: needsPreload},
 	{name: "member-replace", claims: claimMachine, losesData: true, inject: injectReplacement},
 	{name: "member-remove", claims: claimMachine, losesData: true, inject: injectRemoval},
+	// This fault injects its own kills and partitions, because they depend on the progress of the replacement.
+	{name: "wipe", losesData: true, isAlone: true, needsJoin: true, extraEpisodes: 3, inject: injectWipe,
+		probe: probePowerCut, unsuitable: needsCairnLeader},
 	{name: "repository-missing", scope: scopeAll, claims: claimRepository, inject: injectMissingRepository,
 		unsuitable: needsBackup},
 	{name: "repository-full", scope: scopeAll, claims: claimRepository, inject: injectFullRepository,
@@ -85,6 +92,13 @@ func probePowerCut(c *cluster) error { return errors.Join(c.scratch.probePowerCu
 func needsChecksums(cfg *config) string {
 	if cfg.etcdMembers > 0 {
 		return "pages that etcd wrote have no checksums, and its snapshots carry them to every member"
+	}
+	return ""
+}
+
+func needsCairnLeader(cfg *config) string {
+	if cfg.etcdMembers > 0 {
+		return "an etcd leader cannot admit a machine that uses --join"
 	}
 	return ""
 }

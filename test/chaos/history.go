@@ -54,6 +54,7 @@ type history struct {
 
 	Faults  []faultRecord
 	Omitted map[string]string // fault name: reason
+	Starts  []memberStart
 	Exits   []exit
 	Aborts  []string // why the run could not continue
 }
@@ -188,6 +189,9 @@ type faultRecord struct {
 	Detail     string
 	Start, End time.Duration
 }
+
+// A memberStart is a start of Raft under a member ID. A machine has a new disk after each erasure.
+type memberStart struct{ ID, Disk string }
 
 // An exit is the end of a member's process that the test did not request.
 type exit struct {

@@ -5,6 +5,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"sync"
 	"syscall"
 
@@ -28,7 +30,7 @@ type member struct {
 	client *clientv3.Client // the workload's user, by password
 
 	mutex     sync.Mutex
-	bootstrap []string // the --initial-cluster flags
+	bootstrap []string // the --initial-cluster flags, or those for --join
 	process   *process // nil while the member is down
 	isStopped bool     // by the test
 	exitCause string   // the fault that allows the member to exit, if any
@@ -140,9 +142,40 @@ func (m *member) allowExit(cause string) {
 
 // setBootstrap sets the flags for a start without data. state is "new" or "existing".
 func (m *member) setBootstrap(state, initialCluster string) {
+	m.replaceBootstrap([]string{"--initial-cluster-state=" + state, "--initial-cluster=" + initialCluster})
+}
+
+func (m *member) replaceBootstrap(flags []string) (isChanged bool) {
 	m.mutex.Lock()
 	defer m.mutex.Unlock()
-	m.bootstrap = []string{"--initial-cluster-state=" + state, "--initial-cluster=" + initialCluster}
+	isChanged = !slices.Equal(m.bootstrap, flags)
+	m.bootstrap = flags
+	return isChanged
+}
+
+// erase kills the member and deletes its data directory.
+func (m *member) erase() error {
+	kill(m)
+	m.annotateLog(erasedNote)
+	return os.RemoveAll(m.dataDir())
+}
+
+const erasedNote = "data directory erased"
+
+var startOrErasure = regexp.MustCompile(`starting local member.*?local-member-id\W+([0-9a-f]+)|` + erasedNote)
+
+// loggedStarts reads the member's starts from its log, which also has those that were too short to serve a client.
+func (m *member) loggedStarts() (starts []memberStart, err error) {
+	text, err := os.ReadFile(m.log.Name())
+	disk := 1
+	for _, match := range startOrErasure.FindAllSubmatch(text, -1) {
+		if match[1] == nil {
+			disk++
+		} else {
+			starts = append(starts, memberStart{ID: string(match[1]), Disk: fmt.Sprintf("disk %d of %s", disk, m.name)})
+		}
+	}
+	return starts, err
 }
 
 // annotateLog adds a line with the test's time to the member's log, whose own timestamps follow the clock jumps.

@@ -63,6 +63,10 @@ func runTest(cfg *config) int {
 	kill(c.members...)
 	h := &r.history
 	h.Duration = r.now()
+	for _, m := range c.members {
+		starts, logErr := m.loggedStarts()
+		h.Starts, err = append(h.Starts, starts...), errors.Join(err, logErr)
+	}
 	if err != nil {
 		h.Aborts = append(h.Aborts, err.Error())
 	} else if cfg.hasCairn() {
@@ -104,6 +108,11 @@ func (w *workload) exercise(s *scheduler) error {
 	end := w.history.now() + w.cluster.cfg.duration
 	for number := 1; number == 1 || w.history.now() < end; number++ {
 		episode := s.nextEpisode()
+		if slices.ContainsFunc(episode, func(f plannedFault) bool { return f.kind.needsJoin }) {
+			if err := w.enableJoin(); err != nil {
+				return fmt.Errorf("before episode %d: %w", number, err)
+			}
+		}
 		if err := w.runEpisode(number, episode); err != nil {
 			return fmt.Errorf("in episode %d: %w", number, err)
 		}

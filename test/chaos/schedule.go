@@ -52,7 +52,9 @@ func newScheduler(seed uint64, members int, kinds []*faultKind) *scheduler {
 // nextEpisode draws the first fault from a shuffled deck, so that every kind occurs regularly, and adds random ones.
 func (s *scheduler) nextEpisode() []plannedFault {
 	if len(s.deck) == 0 {
-		s.deck = slices.Clone(s.kinds)
+		for _, kind := range s.kinds {
+			s.deck = append(s.deck, slices.Repeat([]*faultKind{kind}, 1+kind.extraEpisodes)...)
+		}
 		s.rng.Shuffle(len(s.deck), func(i, j int) { s.deck[i], s.deck[j] = s.deck[j], s.deck[i] })
 	}
 	kind := s.deck[0]

@@ -99,6 +99,9 @@ var plants = []struct {
 			h.Backup.Restores[i].PolledAt += longRun
 		}
 	}},
+	{"identities", "old ID on an empty disk", "two disks", func(h *history, _ *eventLog) {
+		h.Starts = append(h.Starts, memberStart{ID: h.Starts[0].ID, Disk: "an empty disk"})
+	}},
 	{"exits", "exit without a cause", "without a", func(h *history, _ *eventLog) { h.Exits = []exit{{Member: "m1"}} }},
 	{"exits", "crash during a fault", "crashed", func(h *history, _ *eventLog) {
 		h.Exits = []exit{{Member: "m1", Crashed: true, Cause: "disk-full"}}
