@@ -145,6 +145,17 @@ def test_wrong_machine_changes_nothing(t):
     assert c.listed() == before
 
 
+def test_voter_that_was_added_manually(t):
+    c = JoinCluster(t, size=1).found()
+    m1, m2 = c.members[0], JoinMember(c, 'm2')
+    c.ctl('member', 'add', 'm2', f'--peer-urls={m2.peer_url}')
+    m2.join = c.join_list([m1, m2, JoinMember(c, 'm3')])
+    m2.start().wait_for_reason('start it once without --join')
+    m2.kill()
+    m2.has_join, m2.initial = False, ('existing', f'm1={m1.peer_url},m2={m2.peer_url}')
+    c.wait([m1, m2.start()])
+
+
 def test_listed_machines_of_two_clusters(t):
     c = JoinCluster(t)
     m1, m2, m3 = c.members

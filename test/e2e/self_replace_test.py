@@ -95,6 +95,19 @@ def test_removed_learner_without_a_member_list_exits(t):
     assert 'move its data directory' in m.log()
 
 
+def test_learner_without_a_member_list_outlives_its_cluster(t):
+    c = JoinCluster(t).found()
+    m, other = followers(c)
+    m.env = {'GOFAIL_FAILPOINTS': 'raftBeforeSave=panic'}
+    assert m.wipe().start().process.wait(HANG_S) != 0
+    for voter in set(c.members) - {m}:
+        voter.wipe().start()
+    m.env = {}
+    m.start()
+    other.wait_for_reason('stop that member, move its data directory aside')
+    until('the learner explains its state', lambda: 'has not received the member list' in m.log())
+
+
 def test_replaced_disk_returns_and_keeps_its_data(t):
     c = JoinCluster(t).found()
     m = followers(c)[0]
@@ -124,7 +137,10 @@ def test_five_members_with_two_empty_disks(t):
 
 
 def test_new_machines_join_with_a_longer_list(t):
-    c = JoinCluster(t, size=1).found()
+    """They could not apply the addition of a second learner, which the leader would allow."""
+    c = JoinCluster(t, size=1)
+    c.members[0].args = ['--max-learners=2']
+    c.found()
     before = c.listed()
     c.members += [JoinMember(c, 'm2'), JoinMember(c, 'm3')]
     for m in c.members[1:]:

@@ -14,6 +14,7 @@
 
 #include "autopilot/decide.h"
 #include "autopilot/internal.h"
+#include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "core/conditions.h"
@@ -87,6 +88,8 @@ static void step_submit(struct autopilot *a, void (*on_reply)(struct core_reques
 
 static void step_end(struct autopilot *a)
 {
+    int *err = &a->admission.step.req.err;
+    *err = *err == ERR_RPC_CONTEXT_CANCELED ? ERR_TIMED_OUT : *err; /* by on_deadline */
     a->admission.is_in_core = false;
     a->env->exec->ops->timer_stop(a->env->exec, &a->admission.timer);
 }
@@ -111,8 +114,8 @@ static bool change_end(struct autopilot *a, const char *verb)
 {
     struct autopilot_admission *d = &a->admission;
     const struct core_member_change *change = &d->step.change;
-    int err = change->req.err;
     step_end(a);
+    int err = change->req.err;
     if (change->req.id != 0) { /* it was proposed */
         const struct autopilot_change record = {.op = change->op,
                                                 .member_id = change->member_id,
@@ -183,7 +186,7 @@ static void decide(struct autopilot *a)
         .is_removal_paused = last->member_id != 0 && last->member_id != d->old_id &&
                              now_ms < last->at_ms + AUTOPILOT_REMOVAL_PAUSE_MS,
         .stable_voters = stable_voter_count(a, now_ms),
-        .max_learners = a->options.max_learners,
+        .max_learners = u64_min(a->options.max_learners, d->in.max_learners),
     };
     if (!autopilot_decide(&facts, &reason)) {
         finish(a, 0, buf_slice(&reason));

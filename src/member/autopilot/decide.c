@@ -70,12 +70,13 @@ static bool has_learner_slot(const struct autopilot_facts *f, struct buf *error)
         return true;
     }
     if (blocking == NULL) {
-        buf_append_cstr(error, "the leader allows no learners. Set --max-learners to at least 1 on "
+        buf_append_cstr(error, "no learner is allowed. Set --max-learners to at least 1 on "
                                "all members");
     } else {
         buf_printf(error,
                    "the learner %s%sat %s must be promoted first. If it is permanently lost, run "
-                   "`cairnctl member remove %" PRIx64 "`",
+                   "`cairnctl member remove %" PRIx64
+                   "`. If it is meant to stay a learner, raise --max-learners on all members",
                    blocking->name, member_is_started(blocking) ? " " : "", url_of(blocking),
                    blocking->id);
     }

@@ -26,7 +26,7 @@ struct autopilot_facts {
     bool is_old_connected;
     bool is_removal_paused; /* see AUTOPILOT_REMOVAL_PAUSE_MS */
     size_t stable_voters;   /* including the leader */
-    size_t max_learners;
+    size_t max_learners;    /* the lower of the leader's and the machine's limit */
 };
 
 /* Returns the member that has the peer URL `url`, or NULL. URLs are compared as text. */

@@ -64,6 +64,11 @@ static void on_response(void *arg, const struct net_response *response)
         a->options.on_removed(a->options.arg);
     } else if (r.member_id == 0 && p->is_caught_up) {
         refusal_record(p, r.reason);
+    } else if (self_of(a) == NULL && autopilot_leader(a) == NULL) {
+        log_warn(
+            "this machine was admitted, but has not received the member list. If its cluster was "
+            "lost or restored, stop it, move its data directory aside, and start it again",
+            LOG_STR("last-response", r.reason));
     }
     arena_deinit(&arena);
     pause_start(a);

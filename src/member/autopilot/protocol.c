@@ -50,7 +50,9 @@ struct net_request_handle *autopilot_request_start(const Cairnpb__JoinRequest *r
 void autopilot_failure_describe(const struct net_response *response, struct buf *out)
 {
     if (response->err != 0 && response->tls_error[0] != '\0') {
-        buf_printf(out, "TLS failed (%s); check that both machines use the same peer CA",
+        buf_printf(out,
+                   "TLS failed (%s); check that both machines use the same peer CA, and restart "
+                   "the one whose CA you replace",
                    response->tls_error);
     } else if (response->err == ERR_NOT_FOUND) {
         buf_append_cstr(out, "the host name does not resolve; check DNS and the name in --join");

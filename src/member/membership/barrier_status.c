@@ -29,6 +29,11 @@ void restore_barrier_status_encode(const struct restore_barrier_status *p, struc
     if (p->request_nonce != 0) {
         buf_printf(out, "request %" PRIu64 "\n", p->request_nonce);
     }
+    if (p->nonce != 0) {
+        buf_printf(out, "nonce %" PRIu64 "\n", p->nonce);
+        line_add(out, "token", p->token);
+        line_add(out, "problem", p->problem);
+    }
 }
 
 static int field_decode(struct restore_barrier_status *p, struct slice key, struct slice value)
@@ -36,7 +41,11 @@ static int field_decode(struct restore_barrier_status *p, struct slice key, stru
     const struct {
         const char *key;
         struct slice *text;
-    } texts[] = {{"name", &p->name}, {"asked", &p->settings}, {"members", &p->plan.members}};
+    } texts[] = {{"name", &p->name},
+                 {"asked", &p->settings},
+                 {"members", &p->plan.members},
+                 {"token", &p->token},
+                 {"problem", &p->problem}};
     uint64_t timeline = p->timeline;
     uint64_t revision = (uint64_t)p->plan.revision;
     uint64_t time = (uint64_t)p->plan.time_s;
@@ -52,7 +61,8 @@ static int field_decode(struct restore_barrier_status *p, struct slice key, stru
                    {"fence", &p->start_revision, 53},
                    {"attempt", &p->attempt, 64},
                    {"state", &p->plan.state_hash, 64},
-                   {"request", &p->request_nonce, 64}};
+                   {"request", &p->request_nonce, 64},
+                   {"nonce", &p->nonce, 64}};
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
         if (slice_equal_cstr(key, texts[i].key)) {
             *texts[i].text = value;

@@ -36,6 +36,11 @@ struct restore_barrier_status {
     uint64_t start_revision; /* first revision of the new cluster; 0 in plans of version 0.2.0 */
     uint64_t attempt;        /* for the reservation (backup/recovery/reservation.c) */
     uint64_t request_nonce;  /* of the machine's pending request for /cairn/join; 0: none */
+    /* For a bootstrap (backup/auto_restore/bootstrap.c). Until the machine has staged a cluster,
+     * plan.members is its list. */
+    uint64_t nonce;       /* of the waiting process; 0 without --join, and for a staged restore */
+    struct slice token;   /* of the staged new cluster; empty: none */
+    struct slice problem; /* why the machine must not be part of a new cluster; empty: it may */
 };
 
 /* Appends the status as lines of the form "key value". */

@@ -207,11 +207,11 @@ int node_listen_early(const struct node_config *c, struct net_server *net,
     };
     int err = listen_urls(c, net, &c->peer_urls, &lo, NULL, error);
     lo.is_peer = false;
-    /* a health probe over TLS may negotiate HTTP/2 */
-    lo.accept = NET_ACCEPT_HTTP | NET_ACCEPT_GRPC;
     lo.handlers = checks;
     lo.handler_count = check_count;
     for (size_t i = 0; err == 0 && i < ARRAY_LEN(others); i++) {
+        /* As on a member, only the client URLs serve gRPC. */
+        lo.accept = NET_ACCEPT_HTTP | (i == 0 ? (unsigned)NET_ACCEPT_GRPC : 0u);
         lo.tls = others[i].tls;
         err = listen_urls(c, net, others[i].urls, &lo, NULL, error);
     }

@@ -7,6 +7,7 @@
  */
 #include "utl/backup_cmd.h"
 #include "ctl/backup.h"
+#include "ctl/bootstrap.h"
 #include "ctl/call.h"
 #include "ctl/kv_req.h"
 #include "ctl/pki_cmd.h"
@@ -546,6 +547,8 @@ static const struct cli_flag top_flags[] = {
     FLAGS_END,
 };
 
+static const struct cli_flag bootstrap_flags[] = {CTL_BOOTSTRAP_WAIT_FLAG, FLAGS_END};
+
 static const struct cli_cmd root_cmds[] = {
     {.use = "doctor [options]",
      .brief = "Diagnose the cluster and print the next step for each problem",
@@ -777,6 +780,21 @@ static const struct cli_cmd root_cmds[] = {
      .detail = "Create and rotate certificate authorities (CAs), and issue client certificates",
      .group = "auth",
      .subs = ctl_pki_cmds,
+     .is_cairn_only = true},
+    {.use = "bootstrap",
+     .brief = "Create a new cluster from machines that wait with --join",
+     .detail =
+         "Asks a machine that has --join and no data to create a cluster of all listed "
+         "machines, and waits until that cluster runs. All of them must be running and empty, "
+         "and their backup repository must be empty. With TLS, use the certificate of root.\n\n"
+         "If the cluster is already running, the command succeeds and changes nothing. If it "
+         "is interrupted, run it again.",
+     .example =
+         "  @ --endpoints=https://10.0.0.1:2379 --cacert=pki/member/ca.crt --cert=pki/admin.pem "
+         "--key=pki/admin.pem bootstrap",
+     .group = "cluster",
+     .flags = bootstrap_flags,
+     .run = ctl_run_bootstrap,
      .is_cairn_only = true},
     {.use = "check <subcommand>",
      .brief = "Test the cluster's performance. See `@ check --help`",

@@ -153,9 +153,10 @@ static int open_client_tls(struct server_run *r)
 static int check_join_tls(struct server_run *r)
 {
     if (r->config.server.member.has_join && r->tls.peer_source.admits_clients) {
-        return start_failed(r, "cannot use --join: the peer port accepts client certificates. Use "
-                               "a separate CA for peers (--peer-trusted-ca-file), or list the "
-                               "members' common names in --peer-cert-allowed-cn");
+        return start_failed(
+            r, "cannot use --join: the peer port cannot tell members from clients. Use "
+               "a separate CA for peers (--peer-trusted-ca-file), or list the "
+               "members' common names in --peer-cert-allowed-cn");
     }
     return SERVER_RUN_CONTINUE;
 }

@@ -251,7 +251,7 @@ struct barrier_row {
 static const struct barrier_row barrier_rows[] = {
     {"all machines have the same plan", AGREES, AGREES, 30, BARRIER_PROCEED, NULL},
     {"one is unreachable", AGREES, SILENT, 30, BARRIER_WAIT,
-     "m3 (http://m3:2380): no response; check the network and this address in --initial-cluster. "
+     "m3 (http://m3:2380): no response; check the network and this address in the settings. "
      "If that machine is down but its disk survives, inspect the disk with `cairnutl recover` "
      "first, because it may be newer than the backup. Only if its data is permanently lost, set "
      "CAIRN_RESTORE_WITHOUT=m3 on the others"},

@@ -235,6 +235,11 @@ static void success_report(const struct auto_restore *ar)
     const struct restore_barrier_plan *p = &ar->staged.plan;
     int64_t now_s = ar->env->clock->ops->wall_ns(ar->env->clock) / 1000000000;
     char time[BACKUP_RFC3339_BYTES];
+    if (auto_restore_is_bootstrapping(ar)) {
+        log_info("created a new cluster", LOG_HEX("cluster-id", p->cluster_id),
+                 LOG_SLICE("members", p->members));
+        return;
+    }
     backup_time_rfc3339(p->time_s, time);
     log_info("restore completed", LOG_I64("revision", p->revision), LOG_STR("time", time),
              LOG_I64("age-seconds", now_s - p->time_s), LOG_U64("timeline", ar->staged.timeline),
@@ -297,9 +302,9 @@ static bool is_outdated(struct auto_restore *ar)
                : ar->timeline == 0;
 }
 
-/* Collects the inputs of the barrier. The result points into `peers` and into the last poll. */
-static struct restore_barrier barrier_of(const struct auto_restore *ar,
-                                         struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX])
+struct restore_barrier
+auto_restore_barrier_of(const struct auto_restore *ar,
+                        struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX])
 {
     ensure(ar->peer_count <= BARRIER_MEMBERS_MAX && ar->requests_in_flight == 0);
     /* The source of a clone keeps running, so there is no quiet period to wait for. */
@@ -361,10 +366,15 @@ static bool is_expected_to_join(const struct auto_restore *ar)
  * and otherwise refuses to start. The startup decision usually gives better advice than `error`. */
 static int abandon_restore(struct auto_restore *ar, struct buf *error)
 {
-    auto_restore_discard(ar);
     if (ar->options.config->has_join) {
-        return ERR_EXISTS; /* join.c continues with the running members */
+        /* The machine continues with the running members, which its own list may lack. */
+        buf_clear(&ar->backup_members);
+        buf_append_slice(&ar->backup_members, ar->staged.plan.members);
+        buf_append_slice(ar->error, buf_slice(error));
+        auto_restore_discard(ar);
+        return ERR_EXISTS;
     }
+    auto_restore_discard(ar);
     enum restore_action action = startup_decide(ar);
     if (action == RESTORE_ACTION_START && is_expected_to_join(ar)) {
         log_info("the cluster is still running and expects this member; joining it instead of "
@@ -418,7 +428,7 @@ int auto_restore_barrier_step(struct auto_restore *ar, struct buf *error)
     bool can_rebuild = ar->mode == RESTORE_MODE_RESTORE;
     bool was_overtaken = is_outdated(ar);
     auto_restore_poll_peers(ar);
-    const struct restore_barrier r = barrier_of(ar, peers);
+    const struct restore_barrier r = auto_restore_barrier_of(ar, peers);
     enum restore_barrier_decision decision = restore_barrier_evaluate(&r, error);
     if (decision == BARRIER_REFUSE) {
         return abandon_restore(ar, error);
@@ -442,12 +452,13 @@ int auto_restore_barrier_step(struct auto_restore *ar, struct buf *error)
     return can_rebuild ? reconcile(ar, &r, error) : ERR_AGAIN;
 }
 
-static int barrier_wait(struct auto_restore *ar)
+static int barrier_wait(struct auto_restore *ar, struct auto_restore_result *out)
 {
     struct buf reason = BUF_INIT;
     int err;
     ar->reported_ms = 0;
-    while ((err = auto_restore_barrier_step(ar, &reason)) == ERR_AGAIN) {
+    while ((err = auto_restore_find_data(ar, out) ? 0 : auto_restore_barrier_step(ar, &reason)) ==
+           ERR_AGAIN) {
         if (ar->options.is_canceled != NULL && ar->options.is_canceled(ar->options.arg)) {
             buf_append_cstr(ar->error, "the restore was canceled");
             err = ERR_CLOSED;
@@ -469,6 +480,9 @@ bool auto_restore_resume(struct auto_restore *ar)
     if (!restore_staging_is_ready(&ar->options.staging, &ar->plan) ||
         restore_barrier_status_decode(buf_slice(&ar->plan), &ar->staged) != 0) {
         return false;
+    }
+    if (ar->staged.token.len > 0 ? !ar->options.config->has_join : ar->fetch.store == NULL) {
+        return false; /* the plan cannot be followed with the current settings */
     }
     ar->is_staged = true;
     if (ar->mode == RESTORE_MODE_REFUSE ||
@@ -498,6 +512,9 @@ int auto_restore_staged_pin_check(struct auto_restore *ar)
 int auto_restore_activate(struct auto_restore *ar, struct auto_restore_result *out)
 {
     ensure(ar->is_staged && ar->net == NULL);
+    if (auto_restore_find_data(ar, out)) {
+        return 0;
+    }
     int err = restore_staging_install(&ar->options.staging, ar->error);
     if (err == 0) {
         success_report(ar);
@@ -514,10 +531,10 @@ static int restore(struct auto_restore *ar, struct auto_restore_result *out)
     int err = ar->is_staged ? auto_restore_staged_pin_check(ar) : 0;
     err = err != 0 ? err : auto_restore_listen(ar);
     err = err != 0 || ar->is_staged ? err : auto_restore_stage(ar, ar->target);
-    err = err != 0 ? err : barrier_wait(ar);
+    err = err != 0 ? err : barrier_wait(ar, out);
     auto_restore_stop_listening(ar);
     if (err == 0 && !ar->is_staged) {
-        ensure(is_expected_to_join(ar)); /* I1 */
+        ensure(out->has_found_data || is_expected_to_join(ar)); /* I1 */
         return restore_staging_clear(&ar->options.staging, ar->error);
     }
     return err != 0 ? err : auto_restore_activate(ar, out);
@@ -575,6 +592,9 @@ int auto_restore_run(const struct auto_restore_options *options, struct auto_res
     buf_deinit(&ar->repo_newest);
     buf_deinit(&ar->repo_detail);
     buf_deinit(&ar->restore_error);
+    buf_deinit(&ar->backup_members);
+    buf_deinit(&ar->problem);
+    buf_deinit(&ar->refusal);
     mem_free(ar);
     return err;
 }
@@ -590,24 +610,33 @@ static bool is_empty_database(struct env_disk *disk, const char *path)
                              : disk->ops->stat(disk, path, &st) == 0 && st.size == 0;
 }
 
-bool auto_restore_has_data(const struct restore_staging *b, bool has_join)
+static bool has_data(const struct restore_staging *b, bool has_join)
 {
-    struct buf plan = BUF_INIT;
     char *wal = data_dir_wal(b->data_dir, b->wal_dir);
     char *db = data_dir_path(b->data_dir, DATA_DIR_DB);
     /* A restore copies the WAL to --wal-dir before it activates the member. */
     bool has_wal = wal_exists(b->disk, wal);
     bool has = env_exists(b->disk, db) ? has_wal || !has_join || !is_empty_database(b->disk, db)
-                                       : has_wal && !restore_staging_is_ready(b, &plan);
+                                       : has_wal && !restore_staging_owns_wal(b);
     mem_free(wal);
     mem_free(db);
-    buf_deinit(&plan);
     return has;
+}
+
+bool auto_restore_find_data(struct auto_restore *ar, struct auto_restore_result *out)
+{
+    out->has_found_data = has_data(&ar->options.staging, ar->options.config->has_join);
+    if (out->has_found_data) {
+        log_warn("the member's data has appeared, probably because its volume was mounted; "
+                 "starting with it");
+        auto_restore_discard(ar);
+    }
+    return out->has_found_data;
 }
 
 bool auto_restore_is_needed(const struct restore_staging *b, bool has_join)
 {
-    if (!auto_restore_has_data(b, has_join)) {
+    if (!has_data(b, has_join)) {
         return true;
     }
     struct buf error = BUF_INIT;

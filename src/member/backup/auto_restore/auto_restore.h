@@ -9,7 +9,8 @@
  * and the staging directory is in backup/restore/staging.h.
  *
  * Invariants:
- * - I1: If a restore is requested, no new empty cluster is created.
+ * - I1: If a restore is requested, no new empty cluster is created, except by an administrator's
+ *   bootstrap request while the repository is readable and empty.
  * - I2: The staged directory is activated only after its reservation is written
  *   (backup/recovery/reservation.c), unless the operator chose the start revision. A restore that
  *   fails or is still waiting reserves nothing.
@@ -49,15 +50,17 @@ struct auto_restore_options {
      * while waiting for the peers; true ends the call and keeps the staged directory. */
     void (*on_status)(void *arg, const char *text);
     bool (*is_canceled)(void *arg);
+    /* For simulations: polled once per second, and true acts like a call of cairnpb.Bootstrap/Start. */
+    bool (*is_bootstrap_requested)(void *arg);
     void *arg;
 };
 
 struct auto_restore_result {
-    bool is_restored;       /* false: start as a new or joining member */
+    bool is_restored;       /* or bootstrapped; false: start as a new or joining member */
     uint64_t cluster_id;    /* if restored or admitted */
     int64_t revision;       /* of the recovery point */
     int64_t start_revision; /* first revision of the restored cluster */
-    /* With --join, unless is_restored is set, one of the next two is. */
+    /* With --join, either is_restored or one of the next two is set. */
     bool has_found_data;                /* the member's data appeared while the machine waited */
     uint64_t member_id;                 /* the leader has admitted the machine under this ID */
     enum compat_version compat_version; /* of the cluster that admitted it */

@@ -6,8 +6,11 @@
 #include <string.h>
 
 #include "backup/auto_restore/internal.h"
+#include "base/log.h"
 #include "grpc/status.h"
 #include "membership/initial_cluster.h"
+#include "wire/join.pb-c.h"
+#include "wire/pb.h"
 
 enum { CONNECTIONS_MAX = 256 };
 
@@ -52,6 +55,10 @@ static void on_restore(void *arg, struct net_http_req *req)
     }
     if (ar->is_staged) {
         status = ar->staged;
+    } else if (ar->options.config->has_join) {
+        status.plan.members = slice_cstr(ar->member->initial_cluster);
+        status.nonce = ar->nonce;
+        status.problem = buf_slice(&ar->problem);
     }
     status.request_nonce = ar->request_nonce;
     status.objects_done = ar->objects_done;
@@ -96,12 +103,52 @@ static void on_call(void *arg, struct grpc_error *e)
                    (int)strcspn(status, ";"), status);
 }
 
+/* Without client certificates, every client will have full access to the new cluster anyway. */
+static void on_bootstrap(struct grpc_call *call, struct slice msg)
+{
+    struct auto_restore *ar = grpc_call_service(call);
+    const char *name = grpc_call_peer_common_name(call);
+    bool has_name = name != NULL && name[0] != '\0';
+    Cairnpb__BootstrapStartResponse response = CAIRNPB__BOOTSTRAP_START_RESPONSE__INIT;
+    struct buf body = BUF_INIT;
+    struct arena arena;
+    (void)msg;
+    if (has_name ? strcmp(name, AUTH_ROOT) != 0 : ar->options.config->service.client_cert_auth) {
+        grpc_call_fail_code(call, GRPC_PERMISSION_DENIED,
+                            "cairn: creating a cluster requires a client certificate with the "
+                            "common name root, such as pki/admin.pem");
+        return;
+    }
+    if (!ar->is_bootstrap_logged) {
+        ar->is_bootstrap_logged = true;
+        log_info("received a request to create a new cluster",
+                 LOG_STR("remote-addr", grpc_call_peer(call)),
+                 LOG_STR("certificate", has_name ? name : ""));
+    }
+    auto_restore_bootstrap_request(ar);
+    arena_init(&arena, 0);
+    response.reason = wire_pb_string(&arena, buf_slice(&ar->status));
+    response.problem = wire_pb_string(&arena, buf_slice(&ar->refusal));
+    wire_pb_append(&body, &response.base);
+    grpc_call_finish_unary(call, buf_slice(&body));
+    buf_deinit(&body);
+    arena_deinit(&arena);
+}
+
+static const struct grpc_method bootstrap_method = {.service = "cairnpb.Bootstrap",
+                                                    .name = "Start",
+                                                    .kind = GRPC_KIND_UNARY,
+                                                    .on_message = on_bootstrap};
+
 int auto_restore_listen(struct auto_restore *ar)
 {
     ensure(ar->net == NULL && !ar->is_net_stopped); /* once per restore */
     ar->grpc =
         grpc_server_create(ar->env, &(struct grpc_server_options){.unknown_method_error = on_call,
                                                                   .unknown_method_arg = ar});
+    if (ar->options.config->has_join) {
+        grpc_server_add(ar->grpc, &bootstrap_method, 1, ar);
+    }
     const struct net_server_options o = {
         .env = ar->env, .grpc = ar->grpc, .quota = {.connections_max = CONNECTIONS_MAX}};
     const struct net_http_handler health_handlers[AUTO_RESTORE_HEALTH_HANDLERS] = {

@@ -76,13 +76,19 @@ struct auto_restore {
     struct buf restore_error; /* of the last failed restore */
     uint64_t retry_ms;        /* the current pause after such a failure */
     uint64_t retry_at_ms;
+    struct buf backup_members; /* of an abandoned restore; polled while one of them responds */
+    uint64_t nonce;            /* see restore_barrier_status, also for `problem` */
+    struct buf problem;
+    struct buf refusal;      /* the problem of any machine, for cairnpb.Bootstrap/Start */
+    uint64_t request_end_ms; /* until then, a bootstrap request is pending */
+    bool is_bootstrap_logged;
 
     struct auto_restore_peer peers[BARRIER_MEMBERS_MAX];
     size_t peer_count;
     size_t requests_in_flight;
 
     struct net_server *net; /* NULL: not listening */
-    /* has no services; lets HTTP/2 clients reach the health handlers */
+    /* has only cairnpb.Bootstrap, with --join; lets HTTP/2 clients reach the health handlers */
     struct grpc_server *grpc;
     bool is_net_stopped;
     struct net_http_handler peer_handler;
@@ -128,9 +134,20 @@ static inline uint64_t auto_restore_random(const struct auto_restore *ar)
     return n;
 }
 
+/* Returns true if the staged member belongs to a new cluster and not to a restored one. */
+static inline bool auto_restore_is_bootstrapping(const struct auto_restore *ar)
+{
+    return ar->is_staged && ar->staged.token.len > 0;
+}
+
 /* auto_restore.c */
-/* Returns the opposite of auto_restore_is_needed, and removes nothing. */
-bool auto_restore_has_data(const struct restore_staging *b, bool has_join);
+/* Collects the inputs of the barrier. The result points into `peers` and into the last poll. */
+struct restore_barrier
+auto_restore_barrier_of(const struct auto_restore *ar,
+                        struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX]);
+/* Returns true, sets out->has_found_data and discards the staged member, if the member's own data has
+ * appeared since the start. */
+bool auto_restore_find_data(struct auto_restore *ar, struct auto_restore_result *out);
 /* Reads the repository. Fills `newest` for RESTORE_REPO_HAS_BACKUP, and `error` as described for
  * restore_startup.repo_detail. */
 enum restore_repo_state auto_restore_inspect(struct auto_restore *ar, struct buf *newest,
@@ -149,14 +166,36 @@ MUST_USE int auto_restore_staged_pin_check(struct auto_restore *ar);
  * the empty `error`, to keep waiting. After 0, the member is no longer staged if it must join a
  * running cluster instead. */
 MUST_USE int auto_restore_barrier_step(struct auto_restore *ar, struct buf *error);
-/* Moves the staged member into place and fills *out. */
+/* Moves the staged member into place, unless data has appeared, and fills *out. */
 MUST_USE int auto_restore_activate(struct auto_restore *ar, struct auto_restore_result *out);
 
 /* join.c */
 /* The whole startup with --join. Results are those of auto_restore_run. */
 MUST_USE int auto_restore_join(struct auto_restore *ar, struct auto_restore_result *out);
 
+/* bootstrap.c */
+/* Records a bootstrap request, which expires unless it is taken soon. */
+void auto_restore_bootstrap_request(struct auto_restore *ar);
+/* Returns true once for each request. */
+bool auto_restore_bootstrap_take_request(struct auto_restore *ar);
+/* Updates ar->problem from the state of the repository. */
+void auto_restore_bootstrap_check(struct auto_restore *ar);
+/* Stages a new cluster if the last poll and ar->problem allow it, and it is requested here or was
+ * staged by a peer. Otherwise it may fill the empty ar->refusal. Fails only if the staging does,
+ * with the reason in ar->error. */
+MUST_USE int auto_restore_bootstrap_try(struct auto_restore *ar, bool is_requested);
+/* auto_restore_barrier_step for a new cluster. With ERR_AGAIN, the member may have been discarded. */
+MUST_USE int auto_restore_bootstrap_step(struct auto_restore *ar, struct buf *error);
+
 /* stage.c */
+/* Sets ar->plan and ar->staged, for a member that is not staged yet. The reason for a failure is in
+ * ar->error. */
+MUST_USE int auto_restore_plan_set(struct auto_restore *ar,
+                                   const struct restore_barrier_status *status);
+/* Builds the staged directory on the worker pool, and writes `origin`, which may be NULL, and
+ * ar->plan. The reason for a failure is in ar->error. */
+MUST_USE int auto_restore_directory_build(struct auto_restore *ar, const struct restore_conf *conf,
+                                          const struct backup_origin *origin);
 /* Lists the repositories, and updates timelines, min_start_revision and destination_timeline. */
 MUST_USE int auto_restore_list(struct auto_restore *ar, struct buf *error);
 /* Downloads the target, stages the member and sets is_staged. On failure nothing stays staged, and

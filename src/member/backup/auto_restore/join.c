@@ -5,6 +5,7 @@
  *
  *     members of one cluster respond              request admission from the leader
  *     none responds; a backup and --restore       restore, and wait at the barrier
+ *     all are empty; no backup; a request         bootstrap (bootstrap.c)
  *     anything else                               wait, and report the reason
  *
  * Invariant J1 (docs/internals/join.md): the machine takes a member ID only from the response to
@@ -100,8 +101,12 @@ static int version_check(struct auto_restore *ar, const char *url, struct semver
         autopilot_failure_describe(&c.response, reason);
     } else if (member_versions_parse(c.response.body, &info.versions) != 0 ||
                strcmp(info.versions.cluster, "not_decided") == 0) {
-        buf_printf(reason, "%s does not know the cluster version yet. " AUTOPILOT_NO_QUORUM_ADVICE,
-                   url);
+        buf_printf(
+            reason,
+            "%s is a member that has never served and has no keys. Start the members that have "
+            "data. If there are none, stop that member, move its data directory aside, and start "
+            "it again",
+            url);
         err = ERR_VERSION;
     } else if ((err = version_of_joined_cluster(&info, 1, out)) != 0) {
         buf_printf(reason, "the cluster version %s is not supported. Upgrade Cairn on this machine",
@@ -124,6 +129,7 @@ static void admission_request(struct auto_restore *ar, const char *url, uint64_t
     request.name = wire_pb_string(arena, slice_cstr(ar->member->name));
     request.peer_url = ar->options.peer_urls->items[0];
     request.nonce = ar->request_nonce = auto_restore_random(ar) | 1;
+    request.max_learners = ar->member->max_learners;
     via.cluster_id = cluster_id;
     (void)autopilot_request_start(&request, via);
     call_wait(&c);
@@ -189,6 +195,12 @@ static int admission_step(struct auto_restore *ar, const struct restore_live_pee
             ar->peers[i].live.url != NULL && admission_try(ar, &ar->peers[i].live, out, reason);
     }
     if (out->member_id == 0) {
+        if (live->added_settings != NULL && !live->is_learner) {
+            buf_append_cstr(
+                reason, ". `member add` has added this machine as a voter; if the cluster has no "
+                        "quorum without it, start it once without --join, with the settings that "
+                        "the command printed");
+        }
         return ERR_AGAIN;
     }
     log_info("the leader admitted this machine as a learner",
@@ -231,18 +243,25 @@ static void restore_try(struct auto_restore *ar, struct buf *reason)
         }
     }
     if (!ar->is_staged) {
-        buf_printf(reason, "The restore failed and will be retried: %s",
+        buf_printf(reason,
+                   "This machine joins if the others restore the cluster. Its own restore failed "
+                   "and will be retried: %s",
                    buf_cstr(&ar->restore_error));
     }
 }
 
-static void no_member_step(struct auto_restore *ar, struct buf *reason)
+static void no_member_step(struct auto_restore *ar, bool is_requested, struct buf *reason)
 {
     const char *url = ar->fetch.store == NULL ? "" : ar->fetch.store->url;
     peers_describe(ar, reason);
     if (ar->repo_state == RESTORE_REPO_HAS_BACKUP && ar->mode == RESTORE_MODE_RESTORE) {
         restore_try(ar, reason);
-    } else if (ar->repo_state == RESTORE_REPO_HAS_BACKUP) {
+        return;
+    }
+    if (auto_restore_bootstrap_try(ar, is_requested) != 0) {
+        restore_failed(ar);
+    }
+    if (ar->repo_state == RESTORE_REPO_HAS_BACKUP) {
         buf_printf(reason,
                    "%s contains a backup up to %s. If any member still has its disk, start or "
                    "recover that member. Otherwise set CAIRN_RESTORE=latest on every machine",
@@ -255,8 +274,10 @@ static void no_member_step(struct auto_restore *ar, struct buf *reason)
                    "the keys with `cairnutl backup ls`",
                    url, buf_cstr(&ar->repo_detail));
     } else {
-        buf_append_cstr(reason, "Start the members that have data, and check that the data "
-                                "directories are mounted");
+        buf_append_cstr(reason,
+                        "If the cluster exists, start its members and check that their data "
+                        "directories are mounted. To create it, start all listed machines "
+                        "and run `cairnctl bootstrap`");
     }
 }
 
@@ -273,39 +294,46 @@ static void repository_refresh(struct auto_restore *ar)
     ar->repo_refresh_ms = env_mono_ms(ar->env) + AUTO_RESTORE_LIST_PERIOD_MS;
 }
 
-static int unstaged_step(struct auto_restore *ar, struct auto_restore_result *out,
-                         struct buf *reason)
+static int unstaged_step(struct auto_restore *ar, bool is_requested,
+                         struct auto_restore_result *out, struct buf *reason)
 {
     struct restore_live_peer live;
-    ar->is_restoring = false;
     auto_restore_poll_peers(ar);
     auto_restore_find_live_peer(ar, &live);
     if (live.url == NULL && env_mono_ms(ar->env) >= ar->repo_refresh_ms) {
+        buf_clear(&ar->backup_members);
         /* The peers are polled again, so that a member that has written to the repository is seen. */
         repository_refresh(ar);
         auto_restore_poll_peers(ar);
         auto_restore_find_live_peer(ar, &live);
     }
-    /* A volume may have been mounted while the machine waited. */
-    if (auto_restore_has_data(&ar->options.staging, true)) {
-        out->has_found_data = true;
+    if (auto_restore_find_data(ar, out)) { /* checked last, because the polls take seconds */
         return 0;
     }
+    auto_restore_bootstrap_check(ar);
+    buf_clear(&ar->refusal);
     if (live.url != NULL) {
         ar->repo_refresh_ms = 0;
         return admission_step(ar, &live, out, reason);
     }
-    no_member_step(ar, reason);
+    no_member_step(ar, is_requested, reason);
     return ERR_AGAIN;
 }
 
-static int staged_step(struct auto_restore *ar, struct buf *reason)
+static int staged_step(struct auto_restore *ar, struct auto_restore_result *out, struct buf *reason)
 {
+    if (auto_restore_find_data(ar, out)) {
+        return 0;
+    }
+    if (auto_restore_is_bootstrapping(ar)) {
+        return auto_restore_bootstrap_step(ar, reason);
+    }
     int err = auto_restore_barrier_step(ar, reason);
     if (err != 0 && !ar->is_staged) {
-        if (ar->error->len > 0) {
-            restore_failed(ar);
-        }
+        restore_failed(ar);
+        buf_clear(reason);
+        buf_append_cstr(reason,
+                        "the restored data was discarded; contacting the other machines again");
         return ERR_AGAIN;
     }
     return err;
@@ -330,8 +358,10 @@ static int join_wait(struct auto_restore *ar, struct auto_restore_result *out)
     int err;
     for (;;) {
         bool was_staged = ar->is_staged;
+        bool is_requested = auto_restore_bootstrap_take_request(ar);
         buf_clear(&reason);
-        err = was_staged ? staged_step(ar, &reason) : unstaged_step(ar, out, &reason);
+        err = was_staged ? staged_step(ar, out, &reason)
+                         : unstaged_step(ar, is_requested, out, &reason);
         if (err != ERR_AGAIN) {
             break;
         }
@@ -340,12 +370,14 @@ static int join_wait(struct auto_restore *ar, struct auto_restore_result *out)
             err = ERR_CLOSED;
             break;
         }
-        if (was_staged != ar->is_staged) {
+        if (!was_staged && ar->is_staged) {
+            ar->reported_ms = 0;
             continue;
         }
-        if (ar->is_restoring) {
+        if (ar->is_restoring && ar->is_staged) {
             auto_restore_waiting_report(ar, &reason);
         } else {
+            ar->is_restoring = false;
             status_set(ar, &reason);
         }
         auto_restore_pause(ar, AUTO_RESTORE_POLL_PERIOD_MS);
@@ -380,7 +412,8 @@ int auto_restore_join(struct auto_restore *ar, struct auto_restore_result *out)
     buf_append_cstr(&ar->status, "contacting the other machines");
     int err = writable_check(ar, staging->data_dir);
     err = err != 0 || staging->wal_dir[0] == '\0' ? err : writable_check(ar, staging->wal_dir);
-    ar->is_restoring = err == 0 && ar->fetch.store != NULL && auto_restore_resume(ar);
+    ar->is_restoring = err == 0 && auto_restore_resume(ar) && !auto_restore_is_bootstrapping(ar);
+    ar->nonce = auto_restore_is_bootstrapping(ar) ? ar->staged.nonce : auto_restore_random(ar) | 1;
     err = err != 0 || !ar->is_staged ? err : auto_restore_staged_pin_check(ar);
     err = err != 0 || ar->is_staged ? err : restore_staging_clear(staging, ar->error);
     err = err != 0 ? err : auto_restore_listen(ar);

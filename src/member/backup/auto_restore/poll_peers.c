@@ -111,6 +111,7 @@ static void on_members(void *arg, const struct net_response *a)
             if (member_has_any_peer_url(m, peer->owner->options.peer_urls)) {
                 peer->live.member_id = m->id;
                 peer->live.is_started = member_is_started(m);
+                peer->live.is_learner = m->is_learner;
                 peer->live.is_published = m->client_urls.count > 0;
             }
         }
@@ -157,6 +158,9 @@ void auto_restore_poll_peers(struct auto_restore *ar)
         peers_add(ar, buf_cstr(&members), false);
     }
     peers_add(ar, ar->member->initial_cluster, ar->is_staged);
+    if (!ar->is_staged && ar->backup_members.len > 0) {
+        peers_add(ar, buf_cstr(&ar->backup_members), false);
+    }
     buf_deinit(&members);
     ar->requests_in_flight = ar->peer_count;
     for (size_t i = 0; i < ar->peer_count; i++) {

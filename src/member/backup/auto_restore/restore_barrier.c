@@ -142,7 +142,7 @@ static void wait_describe(const struct restore_barrier *r, const struct restore_
     peer_describe(o, error);
     if (o->state == BARRIER_PEER_UNREACHABLE) {
         buf_printf(error,
-                   "no response; check the network and this address in --initial-cluster. If that "
+                   "no response; check the network and this address in the settings. If that "
                    "machine is down but its disk survives, inspect the disk with `cairnutl "
                    "recover` first, because it may be newer than the backup. Only if its data is "
                    "permanently lost, set CAIRN_RESTORE_WITHOUT=%s on the others",

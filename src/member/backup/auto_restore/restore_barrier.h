@@ -58,6 +58,7 @@ struct restore_live_peer {
     uint64_t cluster_id;        /* of the responding member */
     uint64_t member_id;         /* its member with our peer URLs; 0: none */
     bool is_started;            /* that member has a name: it is an initial member or has started */
+    bool is_learner;            /* that member is a learner */
     bool is_published;          /* that member has client URLs, so it has served */
     bool is_serving;            /* some member has client URLs, so the cluster has had a quorum */
     const char *added_settings; /* from join_added_settings; NULL: `member add` has not named us */

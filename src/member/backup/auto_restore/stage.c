@@ -63,7 +63,7 @@ struct stage_job {
     struct env_job job;
     struct auto_restore *ar;
     const struct restore_conf *conf;
-    struct backup_origin origin;
+    const struct backup_origin *origin; /* NULL: none */
     struct slice plan;
     struct buf error;
     int err;
@@ -78,7 +78,8 @@ static void stage_run(struct env_job *job)
     char *staged_dir = restore_staging_data_dir(b);
     unsigned before = thread_role_set(THREAD_ALL); /* no other thread uses these files yet */
     m->err = restore_staging_build(b, m->conf, &m->error);
-    if (m->err == 0 && (m->err = backup_origin_save(b->disk, staged_dir, &m->origin)) != 0) {
+    if (m->err == 0 && m->origin != NULL &&
+        (m->err = backup_origin_save(b->disk, staged_dir, m->origin)) != 0) {
         buf_printf(&m->error, "cannot write %s/member/origin: ", staged_dir);
         if (b->append_errno != NULL) {
             b->append_errno(&m->error);
@@ -99,14 +100,14 @@ static void stage_done(struct env_job *job)
     auto_restore_wake(m->ar);
 }
 
-static int directory_build(struct auto_restore *ar, const struct restore_conf *conf,
-                           const struct backup_origin *origin)
+int auto_restore_directory_build(struct auto_restore *ar, const struct restore_conf *conf,
+                                 const struct backup_origin *origin)
 {
     ensure(!ar->is_staged);
     struct stage_job m = {.job = {.run = stage_run, .done = stage_done},
                           .ar = ar,
                           .conf = conf,
-                          .origin = *origin,
+                          .origin = origin,
                           .plan = buf_slice(&ar->plan),
                           .error = BUF_INIT};
     ar->env->exec->ops->submit(ar->env->exec, ENV_THREAD_WORKER, &m.job);
@@ -164,10 +165,21 @@ static int cluster_derive(struct auto_restore *ar, const char *file, const struc
     return err;
 }
 
+int auto_restore_plan_set(struct auto_restore *ar, const struct restore_barrier_status *status)
+{
+    ensure(!ar->is_staged); /* ar->staged borrows from the buffer that is rewritten */
+    buf_clear(&ar->plan);
+    restore_barrier_status_encode(status, &ar->plan);
+    int err = restore_barrier_status_decode(buf_slice(&ar->plan), &ar->staged);
+    if (err != 0) {
+        buf_append_cstr(ar->error, "the restore settings are too long or contain a line break");
+    }
+    return err;
+}
+
 static int plan_write(struct auto_restore *ar, const struct backup_point *p,
                       const struct backup_restored_cluster *h, uint64_t state_hash)
 {
-    ensure(!ar->is_staged); /* ar->staged borrows from the buffer that is rewritten */
     ensure(h->start_revision > p->last_record && h->start_revision >= ar->min_start_revision);
     const struct restore_barrier_status status = {
         .name = slice_cstr(ar->member->name),
@@ -178,13 +190,7 @@ static int plan_write(struct auto_restore *ar, const struct backup_point *p,
         .start_revision = (uint64_t)h->start_revision,
         .attempt = auto_restore_random(ar),
     };
-    buf_clear(&ar->plan);
-    restore_barrier_status_encode(&status, &ar->plan);
-    int err = restore_barrier_status_decode(buf_slice(&ar->plan), &ar->staged);
-    if (err != 0) {
-        buf_append_cstr(ar->error, "the restore settings are too long or contain a line break");
-    }
-    return err;
+    return auto_restore_plan_set(ar, &status);
 }
 
 static int member_stage(struct auto_restore *ar, const char *file, const struct backup_point *p)
@@ -201,7 +207,7 @@ static int member_stage(struct auto_restore *ar, const char *file, const struct 
         struct restore_conf conf =
             restore_conf_make(s->disk, s->append_errno, ar->member->pin, ar->member->name);
         backup_restored_apply(&cluster, file, &conf);
-        err = directory_build(ar, &conf, &cluster.origin);
+        err = auto_restore_directory_build(ar, &conf, &cluster.origin);
     }
     ar->is_staged = err == 0;
     if (err == 0) {

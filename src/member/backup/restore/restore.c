@@ -334,7 +334,10 @@ static int write_db(struct restore *r)
     struct buf cause = BUF_INIT;
     struct bolt_db *db;
     struct bolt_tx *tx;
-    struct bolt_options opts = {.disk = r->conf->disk, .path = r->dir.tmp_db_path, .error = &cause};
+    struct bolt_options opts = {.disk = r->conf->disk,
+                                .path = r->dir.tmp_db_path,
+                                .create = r->conf->is_new_database,
+                                .error = &cause};
     int err = bolt_db_open(&opts, &db);
     if (err != 0) {
         buf_printf(r->error, "failed to open database: %s", error_cstr(&cause, err));

@@ -31,6 +31,8 @@ struct restore_conf {
     /* `file` is synced, has no trailing hash, and may be consumed. It is renamed into place, or
      * copied if it is on another file system. It may be gone after a failure. */
     bool moves_file;
+    bool
+        is_new_database; /* with moves_file: `file` is empty, and becomes a database without keys */
     /* The compatibility version that must start on the directory (schema/compat_pin.h), or NULL. The
      * snapshot must pass compat_pin_check_snapshot. */
     const struct compat_rules *pin;

@@ -10,7 +10,7 @@
 #include "snap/snap.h"
 #include "wal/wal.h"
 
-enum { DIR_MODE = 0700, FILE_MODE = 0600 };
+enum { DIR_MODE = 0700, FILE_MODE = 0600, SEGMENT_HEAD_BYTES = 4096 };
 
 struct paths {
     char *top;        /* D/member.new */
@@ -66,6 +66,44 @@ bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan)
                     env_read_file(b->disk, p.plan, RESTORE_PLAN_BYTES_MAX, plan) == 0;
     paths_deinit(&p);
     return is_ready;
+}
+
+/* Appends the start of a WAL segment, which has the IDs of its member and cluster. */
+static int segment_head_read(struct env_disk *disk, const char *dir, const char *name,
+                             struct buf *out)
+{
+    uint8_t head[SEGMENT_HEAD_BYTES];
+    struct env_file *f;
+    size_t len = 0;
+    char *path = env_path_join(dir, name);
+    int err = disk->ops->open(disk, path, ENV_OPEN_READ, 0, &f);
+    if (err == 0) {
+        err = f->ops->read_at(f, head, sizeof(head), 0, &len);
+        f->ops->close(f);
+    }
+    buf_append(out, head, err == 0 ? len : 0);
+    mem_free(path);
+    return err;
+}
+
+bool restore_staging_owns_wal(const struct restore_staging *b)
+{
+    static const char first[] = "0000000000000000-0000000000000000.wal";
+    struct paths p;
+    struct buf plan = BUF_INIT, staged = BUF_INIT, found = BUF_INIT;
+    paths_init(&p, b);
+    bool is_owned = b->wal_dir[0] != '\0' && restore_staging_is_ready(b, &plan);
+    /* The staged WAL is removed only after it was copied. */
+    if (is_owned && wal_exists(b->disk, p.new_wal)) {
+        is_owned = segment_head_read(b->disk, p.new_wal, first, &staged) == 0 &&
+                   segment_head_read(b->disk, b->wal_dir, first, &found) == 0 &&
+                   slice_equal(buf_slice(&staged), buf_slice(&found));
+    }
+    buf_deinit(&plan);
+    buf_deinit(&staged);
+    buf_deinit(&found);
+    paths_deinit(&p);
+    return is_owned;
 }
 
 /* Rejects foreign files, because a user may have a directory of the same name. */
@@ -227,6 +265,13 @@ static int wal_move(const struct restore_staging *b, const struct paths *p, stru
     struct strv names = {0};
     if (b->wal_dir[0] == '\0' || !env_exists(b->disk, p->new_wal)) {
         return 0;
+    }
+    if (wal_exists(b->disk, b->wal_dir) && !restore_staging_owns_wal(b)) {
+        buf_printf(error,
+                   "%s contains the WAL of another member, which a restore never replaces. Check "
+                   "--wal-dir and the mounts",
+                   b->wal_dir);
+        return ERR_EXISTS;
     }
     int err = env_mkdir_all(b->disk, b->wal_dir, DIR_MODE);
     err = err == 0 ? env_list_names(b->disk, p->new_wal, &names) : err;

@@ -40,6 +40,9 @@ struct restore_staging {
 
 /* Returns true if a complete member is staged, and appends its plan to *plan. */
 bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan);
+/* Returns true if a complete member is staged, and the WAL in wal_dir is the copy that an
+ * interrupted restore_staging_install made of it. Any other WAL is a member's data. */
+bool restore_staging_owns_wal(const struct restore_staging *b);
 /* Removes what an interrupted or finished restore left. Succeeds if there is nothing. Returns
  * ERR_EXISTS if the directory contains foreign files. */
 MUST_USE int restore_staging_clear(const struct restore_staging *b, struct buf *error);
@@ -58,7 +61,7 @@ char *restore_staging_data_dir(const struct restore_staging *b);
  * it after all other changes to the staged directory. */
 MUST_USE int restore_staging_write_plan(const struct restore_staging *b, struct slice plan,
                                         struct buf *error);
-/* Moves the staged member into the data directory. After a crash or an error, call it again if
+/* Moves the staged member into the data directory. Never replaces a member's files. After a crash or an error, call it again if
  * restore_staging_is_ready is still true. Otherwise the member is in place, and only
  * restore_staging_clear remains to be called. */
 MUST_USE int restore_staging_install(const struct restore_staging *b, struct buf *error);

@@ -1,0 +1,23 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * `bootstrap`, which `install` also uses. Not available as etcdctl.
+ *
+ * Thread: main. See docs/internals/join.md; test/e2e/bootstrap_test.py.
+ */
+#ifndef CTL_BOOTSTRAP_H
+#define CTL_BOOTSTRAP_H
+
+#include "ctl/ctl.h"
+
+#define CTL_BOOTSTRAP_WAIT_FLAG                                                                    \
+    {                                                                                              \
+        "wait", 0, CLI_DURATION, "5m", "how long to wait until the cluster runs"                   \
+    }
+
+/* Requests a new cluster at c->endpoints until one runs, or --wait has passed. Prints the progress
+ * and the result. Returns 0, or an exit status with ctl.fail set. */
+MUST_USE int ctl_bootstrap(struct ctl *c);
+/* Runs `bootstrap`. */
+int ctl_run_bootstrap(struct cli_ctx *ctx);
+
+#endif
