@@ -17,6 +17,7 @@ from operations import BUILT_IN, INSTALL, OWN, OWN_CLUSTER, Run, both_setups, co
 not_run('how-to/tracing.md', 'Verify', 'needs a collector; test/e2e/tracing_test.py sends such a request')
 not_run(INSTALL, 'Install Debian packages', 'test/package/deb_test.py builds and installs the packages')
 not_run('how-to/containers.md', 'Steps', 'needs a container runtime', count=3)
+not_run('how-to/containers.md', 'Run three members with Compose', 'test/e2e/compose_test.py runs it without containers')
 not_run('how-to/kubeadm.md', 'Migrate the static pods', 'test/containers/kubeadm_test.py runs it with containerd')
 not_run('how-to/replace-etcd-image.md', 'Build the images', 'test/containers and test/package build them')
 not_run('how-to/replace-etcd-image.md', 'Push the images to a registry', 'test/containers/push_test.py pushes them')
@@ -254,6 +255,19 @@ def test_membership_changes(t, setup):
     r.run_all(steps)
     r.wait_healthy()
     assert 'https://10.0.0.33:2380' in r.run(verify)
+    r.assert_equal()
+
+
+@covers('how-to/self-replacing-members.md')
+def test_adding_join(t):
+    r = Run(t, BUILT_IN)
+    r.start_all()
+    members, add, wipe, verify = r.blocks('how-to/self-replacing-members.md', 4)
+    before = r.run(members)
+    for name in r.members:
+        r.run(add._replace(mark=name))
+    r.run(wipe)
+    until('m3 votes under a new ID', lambda: (now := r.run(verify)) != before and 'true' not in now and now.count(' started') == 3)
     r.assert_equal()
 
 

@@ -577,7 +577,7 @@ def test_backup_commands_find_the_authentication_key(t):
 
 
 @pytest.mark.nightly
-@covers(CLUSTER, 'how-to/built-in-pki.md')
+@covers((CLUSTER, 'Install the certificates'), (CLUSTER, 'Start the members'), 'how-to/built-in-pki.md')
 def test_how_to(t):
     r = Run(t, BUILT_IN)
     r.start_all()

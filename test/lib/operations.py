@@ -198,12 +198,13 @@ class Run:
 
     def prepare_admin(self):
         """Creates the certificates, and configures the client."""
-        make, _, *client = self.blocks(self.page, 2 if self.setup == BUILT_IN else 3, 'Create the certificates')
-        self.run_all([make, *client, *self.blocks(self.page, 1, 'Configure the client')])
+        make, *others = self.blocks(self.page, 1 if self.setup == BUILT_IN else 3, 'Create the certificates')
+        self.run_all([make, *others[1:], *self.blocks(self.page, 1, 'Configure the client')])
 
     def member_blocks(self):
         """Returns the blocks that install a member's certificates and its settings. Run them with `on`."""
-        return titled(self.page, 'Create the certificates')[1], titled(self.page, 'Start the members')[0]
+        heading = 'Install the certificates' if self.setup == BUILT_IN else 'Create the certificates'
+        return next(b for b in titled(self.page, heading) if b.mark != ADMIN), titled(self.page, 'Start the members')[0]
 
     def prepare(self, *names):
         """Installs Cairn, the certificates and the settings on these machines, after prepare_admin()."""
@@ -212,7 +213,7 @@ class Run:
         self.run_all(self.member_blocks(), on=names)
 
     def start_all(self):
-        """Installs Cairn and sets up the TLS cluster, as most tests need first."""
+        """Installs Cairn and sets up the TLS cluster with the --initial-* settings, as most tests need first."""
         self.site[ADMIN].sh('make install PREFIX=/usr', cwd=str(ROOT))
         self.prepare_admin()
         self.prepare(*self.members)

@@ -622,3 +622,9 @@ int os_disk_free(const char *path, uint64_t *out_bytes)
     *out_bytes = (uint64_t)st.f_bavail * st.f_frsize;
     return 0;
 }
+
+bool os_is_on_mounted_file_system(const char *path)
+{
+    struct stat root, st;
+    return stat("/", &root) == 0 && stat(path, &st) == 0 && st.st_dev != root.st_dev;
+}

@@ -186,6 +186,8 @@ void os_memory_set_limit(uint64_t bytes);
 MUST_USE int os_file_clone(struct env_file *from, struct env_file *to);
 /* Gets the space available to unprivileged users on the file system that contains `path`. */
 MUST_USE int os_disk_free(const char *path, uint64_t *out_bytes);
+/* Returns true if `path` exists and is on another file system than the root directory. */
+bool os_is_on_mounted_file_system(const char *path);
 /* Writes the host name to `out`, or "" if it is unknown. */
 void os_hostname(char *out, size_t cap);
 /* Returns the working directory, or "." if it is unknown. The caller frees the result. */

@@ -9,6 +9,7 @@
 #include "ctl/backup.h"
 #include "ctl/bootstrap.h"
 #include "ctl/call.h"
+#include "ctl/install.h"
 #include "ctl/kv_req.h"
 #include "ctl/pki_cmd.h"
 #include "ctl/watch_req.h"
@@ -780,6 +781,21 @@ static const struct cli_cmd root_cmds[] = {
      .detail = "Create and rotate certificate authorities (CAs), and issue client certificates",
      .group = "auth",
      .subs = ctl_pki_cmds,
+     .is_cairn_only = true},
+    {.use = "install",
+     .brief = "Configure and start a TLS member on this machine, under systemd",
+     .detail =
+         "Copies the CAs to /etc/cairn/pki, adds the settings to /etc/default/cairn, and enables "
+         "and starts cairn.service. Run it as root on every machine, with the same flags. For a "
+         "new cluster, add --bootstrap on the last one.\n\n"
+         "It validates everything first, and never overwrites data, a CA or a different "
+         "setting. It can be run again. If --pki contains admin.pem, it also writes "
+         "/etc/cairn/cairnctl.yaml, so that @ needs no flags on this machine.",
+     .example = "  @ install --join=m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3 --pki=pki "
+                "--backup-to=file:///srv/backups/prod",
+     .group = "cluster",
+     .flags = ctl_install_flags,
+     .run = ctl_run_install,
      .is_cairn_only = true},
     {.use = "bootstrap",
      .brief = "Create a new cluster from machines that wait with --join",

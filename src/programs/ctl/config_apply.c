@@ -19,7 +19,6 @@
 #include "os/user_file.h"
 
 #define VARIABLE "CAIRNCTL_CONFIG"
-#define SYSTEM_FILE "/etc/cairn/cairnctl.yaml"
 
 enum { MODE_OTHERS_WRITE = 0022, MODE_OTHERS_READ = 0044 };
 
@@ -52,7 +51,7 @@ static const char *find_file(struct ctl *c)
     if (path != NULL && os_user_file_is_present(path)) {
         return path;
     }
-    return os_user_file_is_present(SYSTEM_FILE) ? SYSTEM_FILE : NULL;
+    return os_user_file_is_present(CTL_CONFIG_SYSTEM_FILE) ? CTL_CONFIG_SYSTEM_FILE : NULL;
 }
 
 /* A user who can change the file can redirect commands and passwords to another server. */

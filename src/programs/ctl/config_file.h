@@ -13,6 +13,8 @@
 #include "base/buf.h"
 #include "base/err.h"
 
+#define CTL_CONFIG_SYSTEM_FILE "/etc/cairn/cairnctl.yaml"
+
 enum { CTL_CONFIG_BYTES_MAX = 64 << 10 };
 
 /* Each string is NULL if its key is absent, and otherwise not empty. */

@@ -9,10 +9,9 @@
 #include "cli/failure.h"
 #include "os/os.h"
 #include "tls/pki.h"
+#include "utl/settings.h"
 
-#define MEMBER_SETTINGS_FILE "/etc/default/cairn" /* read by cairn.service */
-
-enum { PROGRESS_MS = 2000, DAY_HOURS = 24, MEMBER_SETTINGS_BYTES_MAX = 1 << 20 };
+enum { PROGRESS_MS = 2000, DAY_HOURS = 24 };
 
 /* Logs progress every PROGRESS_MS, so a fast download logs nothing. */
 static void on_progress(void *arg, size_t done, size_t count)
@@ -105,23 +104,6 @@ static const char *key_file_of(struct cli_ctx *ctx)
     return cli_cstr(ctx, is_old ? old->text : cli_text(ctx, "backup-key"));
 }
 
-/* Sets `out` to the value of the last line that starts with `prefix`, if there is one. */
-static void assignment_find(struct slice text, const char *prefix, struct buf *out)
-{
-    while (text.len > 0) {
-        const uint8_t *end = memchr(text.data, '\n', text.len);
-        size_t len = end == NULL ? text.len : (size_t)(end - text.data) + 1;
-        struct slice line = gocompat_trim(slice_make(text.data, len));
-        text = slice_skip(text, len);
-        if (slice_has_prefix(line, slice_cstr(prefix))) {
-            struct slice v = slice_skip(line, strlen(prefix));
-            bool is_quoted = v.len >= 2 && (v.data[0] == '"' || v.data[0] == '\'');
-            buf_clear(out);
-            buf_append_slice(out, is_quoted ? slice_make(v.data + 1, v.len - 2) : v);
-        }
-    }
-}
-
 static void pki_key_find(struct env_disk *disk, const char *dir, struct buf *out)
 {
     char *path = env_path_join(dir, PKI_BACKUP_KEY_FILE);
@@ -134,8 +116,9 @@ static void member_key_find(struct env_disk *disk, struct buf *out)
 {
     struct buf settings = BUF_INIT, dir = BUF_INIT;
     if (env_read_file(disk, MEMBER_SETTINGS_FILE, MEMBER_SETTINGS_BYTES_MAX, &settings) == 0) {
-        assignment_find(buf_slice(&settings), "CAIRN_BACKUP_AUTH_KEY_FILE=", out);
-        assignment_find(buf_slice(&settings), "CAIRN_PKI_DIR=", &dir);
+        buf_append_slice(out,
+                         member_settings_find(buf_slice(&settings), "CAIRN_BACKUP_AUTH_KEY_FILE"));
+        buf_append_slice(&dir, member_settings_find(buf_slice(&settings), "CAIRN_PKI_DIR"));
     }
     if (out->len == 0) {
         pki_key_find(disk, buf_cstr(&dir), out);

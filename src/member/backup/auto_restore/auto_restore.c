@@ -615,9 +615,13 @@ static bool has_data(const struct restore_staging *b, bool has_join)
     char *wal = data_dir_wal(b->data_dir, b->wal_dir);
     char *db = data_dir_path(b->data_dir, DATA_DIR_DB);
     /* A restore copies the WAL to --wal-dir before it activates the member. */
+    struct env_stat st;
     bool has_wal = wal_exists(b->disk, wal);
-    bool has = env_exists(b->disk, db) ? has_wal || !has_join || !is_empty_database(b->disk, db)
-                                       : has_wal && !restore_staging_owns_wal(b);
+    /* A directory that cannot be searched may hold data, such as a restore before its chown. */
+    int err = b->disk->ops->stat(b->disk, db, &st);
+    bool has = err == 0 || (has_join && err == ERR_ACCESS)
+                   ? has_wal || !has_join || !is_empty_database(b->disk, db)
+                   : has_wal && !restore_staging_owns_wal(b);
     mem_free(wal);
     mem_free(db);
     return has;

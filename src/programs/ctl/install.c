@@ -1,0 +1,300 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Carries out the plan of `install`, and verifies the result through the running member.
+ */
+#include "ctl/install.h"
+
+#include "base/json.h"
+#include "ctl/backup.h"
+#include "ctl/bootstrap.h"
+#include "ctl/config_file.h"
+#include "ctl/pki_cmd.h"
+#include "net/http_request.h"
+#include "os/os.h"
+#include "tls/texts.h"
+
+enum {
+    ARGUMENTS_MAX = 16,
+    START_MS = 30000,
+    PROBE_TIMEOUT_MS = 2000,
+    PROBE_PAUSE_MS = 200,
+    ROOT_VALIDITY_S = 24 * 3600, /* the key exists only in this process */
+};
+
+const struct cli_flag ctl_install_flags[] = {
+    {"backup-to", 0, CLI_STRING, NULL, "URL of the repository for continuous backup"},
+    {"bootstrap", 0, CLI_BOOL, NULL, "also create the cluster; use it on the last machine"},
+    {"join", 0, CLI_STRING, NULL,
+     "all machines, as comma-separated [NAME=]HOST[:PORT] entries (required)"},
+    {"name", 0, CLI_STRING, NULL,
+     "this machine's entry, if neither its host name nor its address identifies it"},
+    {"pki", 0, CLI_STRING, NULL,
+     "the directory from `pki init`, or a copy of its subdirectory member (required)"},
+    {"restore", 0, CLI_STRING, NULL,
+     "latest: restore the backup automatically if all machines lose their data"},
+    CTL_BOOTSTRAP_WAIT_FLAG,
+    {.name = NULL},
+};
+
+/* ---- changing the machine ---- */
+
+/* Runs `command`, whose words are separated by single spaces. */
+static int command_run(struct ctl *c, const char *command)
+{
+    struct strv words = {0};
+    char *argv[ARGUMENTS_MAX] = {0};
+    struct os_exit status = {0};
+    int pid;
+    strv_split(&words, command, ' ');
+    ensure(words.count < ARGUMENTS_MAX);
+    memcpy(argv, words.items, words.count * sizeof(argv[0]));
+    ctl_flush(c);
+    int err = os_spawn(argv, NULL, &pid);
+    err = err != 0 ? err : os_child_wait(pid, &status);
+    strv_deinit(&words);
+    if (err == 0 && status.code == 0 && status.signo == 0) {
+        return 0;
+    }
+    int rc = cli_fail(&c->fail, CLI_RC_ERROR, "`%s` failed: ", command);
+    if (err != 0) {
+        os_append_errno(&c->fail.text);
+    } else {
+        os_exit_text(&status, &c->fail.text);
+    }
+    buf_append_cstr(&c->advice, "  Fix the cause, and run the command again. If the user cairn is "
+                                "missing, run `systemd-sysusers cairn.conf`.\n");
+    return rc;
+}
+
+static int directory_create(struct ctl *c, const char *dir)
+{
+    return command_run(c, ctl_pki_path(c, "install -d -m 0750 -o cairn -g cairn %s", dir));
+}
+
+static int file_write(struct ctl *c, const char *path, struct slice content, uint32_t mode)
+{
+    struct env_disk *disk = c->env->disk;
+    const char *dir = ctl_cstr(c, slice_make(path, (size_t)(strrchr(path, '/') - path)));
+    int err = env_mkdir_all(disk, dir, 0755);
+    err = err != 0 ? pki_file_error(disk, "create", dir, err, &c->fail.text)
+                   : pki_file_write(disk, path, content, mode, &c->fail.text);
+    if (err == 0) {
+        buf_printf(&c->out, "Wrote %s\n", path);
+    }
+    return ctl_pki_status(c, err);
+}
+
+static int files_write(struct install_plan *p)
+{
+    struct ctl *c = p->c;
+    int rc = directory_create(c, INSTALL_PKI_DIR);
+    if (rc == 0 && p->repository != NULL && (rc = directory_create(c, p->repository)) == 0) {
+        buf_printf(&c->out, "Created the backup repository %s\n", p->repository);
+    }
+    for (size_t i = 0; rc == 0 && i < p->file_count; i++) {
+        rc = file_write(c, p->files[i].path, buf_slice(&p->files[i].content), p->files[i].mode);
+    }
+    return rc != 0 ? rc : command_run(c, "chown -R cairn:cairn " INSTALL_PKI_DIR);
+}
+
+static const char *client_url(struct ctl *c, const struct join_entry *e)
+{
+    return ctl_pki_path(c, "https://%s:%u", e->host, e->client_port);
+}
+
+/* A JSON string is a valid YAML scalar. */
+static void client_path_add(struct ctl *c, struct buf *out, const char *key, const char *dir,
+                            const char *name)
+{
+    char *cwd = dir[0] == '/' ? NULL : os_getcwd();
+    buf_printf(out, "%s: ", key);
+    json_put_go_string(out, slice_cstr(ctl_pki_path(c, "%s%s%s/%s", cwd == NULL ? "" : cwd,
+                                                    cwd == NULL ? "" : "/", dir, name)));
+    buf_append_byte(out, '\n');
+    mem_free(cwd);
+}
+
+/* Members do not get a certificate of root, so this needs the administrator's directory. */
+static int client_configure(struct install_plan *p)
+{
+    struct ctl *c = p->c;
+    struct buf text = BUF_INIT;
+    if (!env_exists(c->env->disk, ctl_pki_path(c, "%s/" PKI_ADMIN_FILE, p->source_dir))) {
+        return 0;
+    }
+    if (env_exists(c->env->disk, CTL_CONFIG_SYSTEM_FILE)) {
+        buf_append_cstr(&c->out, "Kept the existing " CTL_CONFIG_SYSTEM_FILE "\n");
+        return 0;
+    }
+    buf_append_cstr(&text, "endpoints:\n");
+    for (size_t i = 0; i < p->list.count; i++) {
+        buf_printf(&text, "  - \"%s\"\n", client_url(c, &p->list.items[i]));
+    }
+    client_path_add(c, &text, "cacert", p->member_dir, "ca.crt");
+    client_path_add(c, &text, "cert", p->source_dir, PKI_ADMIN_FILE);
+    client_path_add(c, &text, "key", p->source_dir, PKI_ADMIN_FILE);
+    client_path_add(c, &text, "backup-auth-key-file", p->member_dir, PKI_BACKUP_KEY_FILE);
+    int rc = file_write(c, CTL_CONFIG_SYSTEM_FILE, buf_slice(&text), 0600);
+    buf_deinit(&text);
+    return rc;
+}
+
+/* A member with data is never restarted, because the others may be restarting too. */
+static int service_start(struct install_plan *p)
+{
+    struct ctl *c = p->c;
+    bool is_changed = p->file_count > 0;
+    int rc = command_run(c, "systemctl daemon-reload");
+    rc = rc != 0 ? rc : command_run(c, "systemctl enable cairn");
+    rc = rc != 0 ? rc
+                 : command_run(c, is_changed && !p->has_data ? "systemctl restart --no-block cairn"
+                                                             : "systemctl start --no-block cairn");
+    if (rc == 0 && is_changed && p->has_data) {
+        buf_append_cstr(&c->err,
+                        "Warning: if the member was already running, the new settings apply "
+                        "after `systemctl restart cairn`. Restart one member at a time.\n");
+    }
+    return rc;
+}
+
+/* ---- verifying the result ---- */
+
+/* Makes all later connections go to this member, as root. */
+static int connection_prepare(struct install_plan *p)
+{
+    struct ctl *c = p->c;
+    const struct pki_request request = {.role = PKI_CLIENT,
+                                        .name = "root",
+                                        .now_s = ctl_pki_now_s(c),
+                                        .validity_s = ROOT_VALIDITY_S};
+    const struct tls_config conf = {.side = TLS_CLIENT,
+                                    .cert_file = "(temporary)",
+                                    .key_file = "(temporary)",
+                                    .ca_file = p->member_dir};
+    const char *advertised = install_plan_setting(p, "ETCD_ADVERTISE_CLIENT_URLS");
+    struct pki_pair pair = {0};
+    struct buf cas = BUF_INIT;
+    buf_append_slice(&cas, pki_ca_bundle(p->client_ca));
+    int err = pki_issue(p->client_ca, &request, &pair, &c->fail.text);
+    err = err != 0 ? err
+                   : tls_context_create_from(c->env, &conf,
+                                             &(struct tls_texts){&pair.cert, &pair.key, &cas},
+                                             &c->tls.context, &c->fail.text);
+    pki_pair_deinit(&pair);
+    buf_deinit(&cas);
+    if (err == 0) {
+        net_tls_profile_init(&c->tls.profile, c->tls.context);
+        c->tls.profile.alpn = "h2";
+        c->endpoints = arena_alloc(&c->cli->arena, sizeof(*c->endpoints));
+        c->endpoints[0] = advertised[0] != '\0' ? slice_make(advertised, strcspn(advertised, ","))
+                                                : slice_cstr(client_url(c, p->self));
+        c->endpoint_count = 1;
+        c->has_settings = true;
+    }
+    return ctl_pki_status(c, err);
+}
+
+struct probe {
+    struct ctl *c;
+    bool is_done;
+    bool has_response;
+};
+
+static void on_probed(void *arg, const struct net_response *response)
+{
+    struct probe *p = arg;
+    p->is_done = true;
+    p->has_response = response->err == 0;
+    p->c->runner.stop(p->c->runner.arg);
+}
+
+static bool is_alive(struct ctl *c)
+{
+    struct probe p = {.c = c};
+    struct strv urls = {0};
+    struct net_tls_profile tls;
+    net_tls_profile_init(&tls, c->tls.context);
+    tls.alpn = "http/1.1";
+    strv_add(&urls, c->endpoints[0]);
+    (void)net_request_start(&(struct net_request){.env = c->env,
+                                                  .tls = &tls.factory,
+                                                  .urls = &urls,
+                                                  .method = "GET",
+                                                  .path = "/livez",
+                                                  .url_timeout_ms = PROBE_TIMEOUT_MS,
+                                                  .on_response = on_probed,
+                                                  .arg = &p});
+    while (!p.is_done) {
+        c->runner.run(c->runner.arg);
+    }
+    strv_deinit(&urls);
+    return p.has_response;
+}
+
+static int start_await(struct install_plan *p)
+{
+    struct ctl *c = p->c;
+    const char *url = ctl_cstr(c, c->endpoints[0]);
+    uint64_t end_ms = env_mono_ms(c->env) + START_MS;
+    ctl_flush(c);
+    while (!is_alive(c)) {
+        if (env_mono_ms(c->env) >= end_ms) {
+            return cli_fail(&c->fail, CLI_RC_ERROR,
+                            "cairn.service is enabled, but does not respond at %s after %d s. Run "
+                            "`journalctl -u cairn`; its last lines give the cause",
+                            url, START_MS / 1000);
+        }
+        ctl_sleep(c, PROBE_PAUSE_MS);
+    }
+    buf_printf(&c->out, "Started %s at %s\n", p->self->name, url);
+    return 0;
+}
+
+static int backup_verify(struct ctl *c)
+{
+    struct client *client;
+    ctl_flush(c);
+    int rc = ctl_connect(c, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    struct ctl_backup *b = ctl_backup_create(c, client, true);
+    rc = ctl_backup_poll(b, true, 0);
+    rc = rc != 0 ? rc
+                 : ctl_backup_await(b, b->cluster_revision,
+                                    (uint64_t)cli_number(c->cli, "wait") / 1000000);
+    ctl_backup_destroy(b);
+    client_destroy(client);
+    return rc != 0 ? rc : ctl_run_backup_status(c->cli);
+}
+
+static int cluster_create(struct install_plan *p)
+{
+    struct ctl *c = p->c;
+    if (!cli_bool(c->cli, "bootstrap")) {
+        buf_append_cstr(
+            &c->out, p->has_data ? ""
+                                 : "It joins the cluster if one is running. For a new cluster, "
+                                   "install the other machines, the last one with --bootstrap.\n");
+        return 0;
+    }
+    ctl_flush(c);
+    int rc = ctl_bootstrap(c);
+    return rc != 0 || !p->has_backup ? rc : backup_verify(c);
+}
+
+int ctl_run_install(struct cli_ctx *ctx)
+{
+    struct ctl *c = ctl_of(ctx);
+    struct install_plan plan = {.c = c};
+    int rc = ctl_require_args(c, 0, "install takes no arguments. List the machines with --join.");
+    rc = rc != 0 ? rc : install_plan_build(&plan);
+    rc = rc != 0 ? rc : connection_prepare(&plan);
+    rc = rc != 0 ? rc : files_write(&plan);
+    rc = rc != 0 ? rc : client_configure(&plan);
+    rc = rc != 0 ? rc : service_start(&plan);
+    rc = rc != 0 ? rc : start_await(&plan);
+    rc = rc != 0 ? rc : cluster_create(&plan);
+    install_plan_deinit(&plan);
+    return rc;
+}

@@ -1,0 +1,456 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The checks of `install`, and the files that it must write. Nothing here changes the machine.
+ */
+#include "backup/restore/new_cluster.h"
+#include "ctl/install.h"
+#include "ctl/pki_cmd.h"
+#include "env/data_dir.h"
+#include "objstore/objstore.h"
+#include "os/os.h"
+#include "utl/settings.h"
+
+#define ETCD_SETTINGS_FILE "/etc/default/etcd"
+#define STATE_DIR "/var/lib/cairn"
+#define DROP_IN_DIR "/etc/systemd/system/cairn.service.d"
+#define PLAIN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/.,:=_-+@"
+
+#define FAIL(p, ...) cli_fail(&(p)->c->fail, CLI_RC_ERROR, __VA_ARGS__)
+
+static const char *flag_of(const struct install_plan *p, const char *name)
+{
+    return ctl_cstr(p->c, cli_text(p->c->cli, name));
+}
+
+static bool is_plain(const char *text)
+{
+    return text[strspn(text, PLAIN_CHARACTERS)] == '\0';
+}
+
+static bool is_below(const char *path, const char *dir)
+{
+    size_t len = strlen(dir);
+    return strncmp(path, dir, len) == 0 && (path[len] == '/' || path[len] == '\0');
+}
+
+/* Returns the parent of an absolute path without a trailing slash, or "" for the root. */
+static const char *parent_of(const struct install_plan *p, const char *path)
+{
+    return ctl_cstr(p->c, slice_make(path, (size_t)(strrchr(path, '/') - path)));
+}
+
+/* ---- files ---- */
+
+/* A missing file is empty. */
+static int file_read(struct install_plan *p, const char *path, struct buf *out)
+{
+    struct env_disk *disk = p->c->env->disk;
+    int err = env_read_file(disk, path, MEMBER_SETTINGS_BYTES_MAX, out);
+    if (err == 0 || err == ERR_NOT_FOUND) {
+        return 0;
+    }
+    return ctl_pki_status(p->c, pki_file_error(disk, "read", path, err, &p->c->fail.text));
+}
+
+static struct buf *file_add(struct install_plan *p, const char *path, uint32_t mode)
+{
+    ensure(p->file_count < INSTALL_FILES_MAX);
+    p->files[p->file_count] = (struct install_file){.path = path, .mode = mode};
+    return &p->files[p->file_count++].content;
+}
+
+/* Plans the file unless it exists with this content. Fails with `advice` if it has another. */
+static int file_require(struct install_plan *p, const char *path, struct slice content,
+                        uint32_t mode, const char *advice)
+{
+    struct buf found = BUF_INIT;
+    int rc = file_read(p, path, &found);
+    if (rc == 0 && found.len == 0) {
+        buf_append_slice(file_add(p, path, mode), content);
+    } else if (rc == 0 && !slice_equal(buf_slice(&found), content)) {
+        rc = FAIL(p, "%s exists with other content, and is never overwritten. %s", path, advice);
+    }
+    buf_wipe(&found);
+    return rc;
+}
+
+static int drop_in_require(struct install_plan *p, const char *name, const char *content)
+{
+    return file_require(p, ctl_pki_path(p->c, DROP_IN_DIR "/%s", name), slice_cstr(content), 0644,
+                        "Move it away, and run the command again.");
+}
+
+/* ---- the existing settings ---- */
+
+const char *install_plan_setting(const struct install_plan *p, const char *variable)
+{
+    return ctl_cstr(p->c, member_settings_find(buf_slice(&p->settings), variable));
+}
+
+static int unit_read(struct install_plan *p, struct buf *out)
+{
+    static const char *const dirs[] = {"/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib"};
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && out->len == 0 && i < ARRAY_LEN(dirs); i++) {
+        rc = file_read(p, ctl_pki_path(p->c, "%s/systemd/system/cairn.service", dirs[i]), out);
+    }
+    return rc != 0 || out->len > 0
+               ? rc
+               : FAIL(p, "cairn.service is not installed, or is masked. Install the package cairn "
+                         "first; see docs/get-started/install.md");
+}
+
+static int settings_read(struct install_plan *p)
+{
+    static const char *const conflicts[] = {"ETCD_CONFIG_FILE",          "ETCD_CERT_FILE",
+                                            "ETCD_PEER_CERT_FILE",       "ETCD_TRUSTED_CA_FILE",
+                                            "ETCD_PEER_TRUSTED_CA_FILE", "ETCD_DISCOVERY_SRV",
+                                            "ETCD_DISCOVERY_ENDPOINTS"};
+    struct buf unit = BUF_INIT;
+    int rc = unit_read(p, &unit);
+    if (rc == 0 && strstr(buf_cstr(&unit), ETCD_SETTINGS_FILE) != NULL) {
+        rc = file_read(p, ETCD_SETTINGS_FILE, &p->settings);
+        buf_append_byte(&p->settings, '\n');
+    }
+    buf_deinit(&unit);
+    rc = rc != 0 ? rc : file_read(p, MEMBER_SETTINGS_FILE, &p->settings);
+    for (size_t i = 0; rc == 0 && i < ARRAY_LEN(conflicts); i++) {
+        if (install_plan_setting(p, conflicts[i])[0] != '\0') {
+            rc = FAIL(p,
+                      "%s is set in " MEMBER_SETTINGS_FILE " or " ETCD_SETTINGS_FILE
+                      ", and conflicts "
+                      "with this installation. Remove it, or configure the member manually: see "
+                      "docs/how-to/self-replacing-members.md",
+                      conflicts[i]);
+        }
+    }
+    return rc;
+}
+
+/* An empty `value` leaves the variable as it is. */
+static int setting_require(struct install_plan *p, const char *variable, const char *value)
+{
+    const char *current = install_plan_setting(p, variable);
+    if (value[0] == '\0' || strcmp(current, value) == 0) {
+        return 0;
+    }
+    if (current[0] != '\0') {
+        return FAIL(p,
+                    "this machine already has another value of %s, which is never overwritten. Use "
+                    "that value, or edit " MEMBER_SETTINGS_FILE
+                    " and run `systemctl restart cairn`",
+                    variable);
+    }
+    if (strpbrk(value, "'\\\r\n") != NULL) {
+        return FAIL(p, "the value for %s contains a quote, a backslash or a line break", variable);
+    }
+    buf_printf(&p->additions, is_plain(value) ? "%s=%s\n" : "%s='%s'\n", variable, value);
+    return 0;
+}
+
+static int settings_plan(struct install_plan *p)
+{
+    const char *restore = flag_of(p, "restore");
+    if (restore[0] != '\0' && strcmp(restore, "latest") != 0 && strcmp(restore, "refuse") != 0) {
+        return FAIL(p, "--restore must be latest or refuse. For another recovery point, set "
+                       "CAIRN_RESTORE in " MEMBER_SETTINGS_FILE);
+    }
+    if (restore[0] != '\0' && !p->has_backup) {
+        return FAIL(p, "--restore requires --backup-to");
+    }
+    int rc = setting_require(p, "ETCD_NAME", p->self->name);
+    rc = rc != 0 ? rc : setting_require(p, "CAIRN_JOIN", flag_of(p, "join"));
+    rc = rc != 0 ? rc : setting_require(p, "CAIRN_PKI_DIR", INSTALL_PKI_DIR);
+    rc = rc != 0 ? rc : setting_require(p, "CAIRN_BACKUP_TO", flag_of(p, "backup-to"));
+    rc = rc != 0 ? rc : setting_require(p, "CAIRN_RESTORE", restore);
+    if (rc != 0 || p->additions.len == 0) {
+        return rc;
+    }
+    struct env_stat st = {.mode = 0644};
+    (void)p->c->env->disk->ops->stat(p->c->env->disk, MEMBER_SETTINGS_FILE, &st);
+    struct buf *text = file_add(p, MEMBER_SETTINGS_FILE, st.mode);
+    rc = file_read(p, MEMBER_SETTINGS_FILE, text);
+    buf_printf(text, "%s# Added by `cairnctl install`.\n%s", text->len > 0 ? "\n" : "",
+               buf_cstr(&p->additions));
+    return rc;
+}
+
+/* ---- this machine's entry ---- */
+
+static void on_accept(void *arg, struct env_conn *conn)
+{
+    (void)arg;
+    conn->ops->close(conn, 0);
+}
+
+/* Returns 0 if the entry's host is an address of this machine, ERR_NOT_FOUND if it does not resolve,
+ * and otherwise the error of a test listener. */
+static int address_check(const struct install_plan *p, const struct join_entry *e)
+{
+    struct env_net *net = p->c->env->net;
+    struct env_listener *listener;
+    struct buf address = BUF_INIT;
+    int err = os_resolve(ctl_pki_path(p->c, "%s:0", e->host), &address) != 0 ? ERR_NOT_FOUND : 0;
+    err = err != 0 ? err
+                   : net->ops->listen(net, buf_cstr(&address), &(struct env_listen_options){0},
+                                      on_accept, NULL, &listener);
+    if (err == 0) {
+        listener->ops->close(listener);
+    }
+    buf_deinit(&address);
+    return err;
+}
+
+/* Sets p->self to the only entry with a local address. */
+static int self_find_by_address(struct install_plan *p, const char *host_name)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < p->list.count; i++) {
+        if (address_check(p, &p->list.items[i]) == 0) {
+            p->self = &p->list.items[i];
+            count++;
+        }
+    }
+    return count == 1
+               ? 0
+               : FAIL(p,
+                      "cannot find this machine in --join: no entry is called %s, and %s of "
+                      "this machine. Correct the list, or select the entry with --name",
+                      host_name, count == 0 ? "none has an address" : "several have an address");
+}
+
+static int self_find(struct install_plan *p)
+{
+    char host_name[OS_HOST_NAME_MAX];
+    const char *name = flag_of(p, "name");
+    name = name[0] != '\0' ? name : install_plan_setting(p, "ETCD_NAME");
+    os_hostname(host_name, sizeof(host_name));
+    host_name[strcspn(host_name, ".")] = '\0';
+    p->self = join_list_find(&p->list, name[0] != '\0' ? name : host_name);
+    if (p->self != NULL) {
+        return 0;
+    }
+    return name[0] == '\0'
+               ? self_find_by_address(p, host_name)
+               : FAIL(p,
+                      "--join has no entry called %s, which is the value of --name or of "
+                      "ETCD_NAME in " MEMBER_SETTINGS_FILE,
+                      name);
+}
+
+static int hosts_check(struct install_plan *p)
+{
+    for (size_t i = 0; i < p->list.count; i++) {
+        const struct join_entry *e = &p->list.items[i];
+        int err = address_check(p, e);
+        if (err == ERR_NOT_FOUND) {
+            return FAIL(p, "the host %s in --join does not resolve. Correct it, or add it to DNS",
+                        e->host);
+        }
+        /* A DNS name may lead to this machine through NAT, but the member binds an address. */
+        if (err != 0 && e == p->self && e->is_address &&
+            install_plan_setting(p, "ETCD_LISTEN_PEER_URLS")[0] == '\0') {
+            return FAIL(p,
+                        "the entry %s in --join has the address %s, which this machine does not "
+                        "have. Run `ip address` to list its addresses",
+                        e->name, e->host);
+        }
+    }
+    return 0;
+}
+
+static int list_read(struct install_plan *p)
+{
+    struct buf error = BUF_INIT;
+    int rc = join_list_parse(flag_of(p, "join"), &p->list, &error) == 0
+                 ? 0
+                 : FAIL(p, "invalid --join: %s", buf_cstr(&error));
+    buf_deinit(&error);
+    rc = rc != 0 ? rc : self_find(p);
+    return rc != 0 ? rc : hosts_check(p);
+}
+
+/* ---- the CAs ---- */
+
+static int ca_read(struct install_plan *p, enum pki_side side, struct pki_ca **out)
+{
+    struct ctl *c = p->c;
+    int err = pki_ca_read(c->env->disk, p->member_dir, side, out, &c->fail.text);
+    if (err == 0 && !pki_ca_is_valid_at(*out, ctl_pki_now_s(c), &c->fail.text)) {
+        err = ERR_INVALID;
+    }
+    if (err != 0) {
+        buf_append_cstr(&c->advice, "  --pki must be the directory from `cairnctl pki init`, or a "
+                                    "copy of its subdirectory member.\n");
+    }
+    return ctl_pki_status(c, err);
+}
+
+static int pki_plan(struct install_plan *p)
+{
+    static const char *const names[] = {"ca.crt", "ca.key", "peer-ca.crt", "peer-ca.key",
+                                        PKI_BACKUP_KEY_FILE};
+    struct ctl *c = p->c;
+    struct pki_ca *peer_ca = NULL;
+    p->source_dir = flag_of(p, "pki");
+    p->member_dir = ctl_pki_path(c, "%s/" CTL_PKI_MEMBER_DIR, p->source_dir);
+    p->member_dir = env_exists(c->env->disk, p->member_dir) ? p->member_dir : p->source_dir;
+    int rc = ca_read(p, PKI_CLIENT_CA, &p->client_ca);
+    rc = rc != 0 ? rc : ca_read(p, PKI_PEER_CA, &peer_ca);
+    pki_ca_destroy(peer_ca);
+    for (size_t i = 0; rc == 0 && i < ARRAY_LEN(names); i++) {
+        struct buf text = BUF_INIT;
+        rc = ctl_pki_status(c, pki_file_read(c->env->disk,
+                                             ctl_pki_path(c, "%s/%s", p->member_dir, names[i]),
+                                             &text, &c->fail.text));
+        rc = rc != 0
+                 ? rc
+                 : file_require(
+                       p, ctl_pki_path(c, INSTALL_PKI_DIR "/%s", names[i]), buf_slice(&text), 0400,
+                       "To keep the installed CAs, use --pki=" INSTALL_PKI_DIR
+                       ". To replace them on a machine without data, move that directory away.");
+        buf_wipe(&text);
+    }
+    return rc;
+}
+
+/* ---- the data directory ---- */
+
+/* Data that --join has not created may be of another cluster, such as a trial of a single member. */
+static int data_check(struct install_plan *p, const char *dir, const char *db)
+{
+    struct buf members = BUF_INIT, error = BUF_INIT;
+    const char *entry =
+        ctl_pki_path(p->c, ",%s=https://%s:%u,", p->self->name, p->self->host, p->self->peer_port);
+    int rc = 0;
+    if (restore_members_read(p->c->env->disk, db, &members, &error) != 0) {
+        rc = FAIL(p,
+                  "%s has data whose members cannot be read (%s). If the member is running, stop "
+                  "it first. If its data is not needed, move the directory away",
+                  dir, buf_cstr(&error));
+    } else if (strstr(ctl_pki_path(p->c, ",%s,", buf_cstr(&members)), entry) == NULL) {
+        rc = FAIL(p,
+                  "%s has the data of a cluster with the members %s, which does not match --join. "
+                  "Nothing was changed. If that data is not needed, move the directory away",
+                  dir, buf_cstr(&members));
+    }
+    buf_deinit(&members);
+    buf_deinit(&error);
+    return rc;
+}
+
+/* Without its mount, the data directory would look like a lost disk. */
+static int data_plan(struct install_plan *p)
+{
+    const char *dir = install_plan_setting(p, "ETCD_DATA_DIR");
+    const char *wal = install_plan_setting(p, "ETCD_WAL_DIR");
+    dir = dir[0] != '\0' ? dir : STATE_DIR "/default";
+    if (dir[0] != '/' || !is_plain(dir) || (wal[0] != '\0' && wal[0] != '/') || !is_plain(wal)) {
+        return FAIL(p, "ETCD_DATA_DIR and ETCD_WAL_DIR in " MEMBER_SETTINGS_FILE
+                       " must be absolute paths without spaces or special characters");
+    }
+    char *db = data_dir_path(dir, DATA_DIR_DB);
+    p->has_data = env_exists(p->c->env->disk, db);
+    int rc = p->has_data && install_plan_setting(p, "CAIRN_JOIN")[0] == '\0'
+                 ? data_check(p, dir, db)
+                 : 0;
+    mem_free(db);
+    return rc != 0 ? rc
+                   : drop_in_require(p, "mounts.conf",
+                                     ctl_pki_path(p->c, "[Unit]\nRequiresMountsFor=%s%s%s\n", dir,
+                                                  wal[0] != '\0' ? " " : "", wal));
+}
+
+/* ---- the backup repository ---- */
+
+/* An empty repository permits a bootstrap, so none is created where a mount may be missing. */
+static int repository_plan(struct install_plan *p, const char *dir)
+{
+    static const char *const hidden[] = {"/home", "/root", "/run/user", "/tmp", "/var/tmp"};
+    const char *parent = parent_of(p, dir);
+    for (size_t i = 0; i < ARRAY_LEN(hidden); i++) {
+        if (is_below(dir, hidden[i])) {
+            return FAIL(p,
+                        "cairn.service cannot access %s. Use a --backup-to outside it, such as "
+                        "file:///srv/backups/prod",
+                        hidden[i]);
+        }
+    }
+    if (!is_plain(dir)) {
+        return FAIL(p, "the path in --backup-to must not contain spaces or special characters");
+    }
+    if (!env_exists(p->c->env->disk, dir)) {
+        if (!os_is_on_mounted_file_system(parent)) {
+            return FAIL(p,
+                        "the repository %s does not exist, and its parent directory is not on a "
+                        "mounted file system. Mount the shared file system. To use a local "
+                        "directory anyway, run `install -d -m 0750 -o cairn -g cairn %s`",
+                        dir, dir);
+        }
+        p->repository = dir;
+    }
+    /* With the parent, a repository that appears after the start is writable too. */
+    return drop_in_require(
+        p, "backup.conf",
+        ctl_pki_path(p->c, "[Service]\nReadWritePaths=-%s\n", parent[0] != '\0' ? parent : dir));
+}
+
+static int backup_plan(struct install_plan *p)
+{
+    const struct objstore_options o = {
+        .env = p->c->env, .url = flag_of(p, "backup-to"), .get_env = os_getenv};
+    struct objstore *store;
+    struct buf error = BUF_INIT;
+    p->has_backup = o.url[0] != '\0' || install_plan_setting(p, "CAIRN_BACKUP_TO")[0] != '\0';
+    if (o.url[0] == '\0') {
+        return 0;
+    }
+    int rc = objstore_open(&o, &store, &error) == 0
+                 ? 0
+                 : FAIL(p, "invalid --backup-to: %s", buf_cstr(&error));
+    buf_deinit(&error);
+    if (rc != 0) {
+        return rc;
+    }
+    const char *url = ctl_cstr(p->c, slice_cstr(store->url)); /* without trailing slashes */
+    objstore_close(store);
+    return strncmp(url, "file:///", 8) == 0 ? repository_plan(p, url + strlen("file://")) : 0;
+}
+
+/* ---- the whole plan ---- */
+
+static int user_check(struct install_plan *p)
+{
+    struct buf user = BUF_INIT;
+    os_user_name(&user);
+    bool is_root = strcmp(buf_cstr(&user), "root") == 0;
+    buf_deinit(&user);
+    return is_root ? 0 : FAIL(p, "install writes to /etc and starts a service. Run it as root");
+}
+
+int install_plan_build(struct install_plan *p)
+{
+    if (flag_of(p, "join")[0] == '\0' || flag_of(p, "pki")[0] == '\0') {
+        return cli_fail(&p->c->fail, CLI_RC_BAD_ARGS,
+                        "install requires --join with all machines, and --pki with the directory "
+                        "from `cairnctl pki init`");
+    }
+    int rc = user_check(p);
+    rc = rc != 0 ? rc : settings_read(p);
+    rc = rc != 0 ? rc : list_read(p);
+    rc = rc != 0 ? rc : pki_plan(p);
+    rc = rc != 0 ? rc : data_plan(p);
+    rc = rc != 0 ? rc : backup_plan(p);
+    return rc != 0 ? rc : settings_plan(p); /* its file is written last, when all others exist */
+}
+
+void install_plan_deinit(struct install_plan *p)
+{
+    for (size_t i = 0; i < p->file_count; i++) {
+        buf_wipe(&p->files[i].content);
+    }
+    join_list_deinit(&p->list);
+    pki_ca_destroy(p->client_ca);
+    buf_wipe(&p->settings);
+    buf_deinit(&p->additions);
+}

@@ -1,0 +1,142 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests `cairnctl install` on simulated machines with real systemd, starting with the seven commands of the cluster setup."""
+import json
+
+from cairn_test import ROOT, until
+from machines import ADMIN
+from operations import BUILT_IN, CLUSTER, INSTALL, Run, covers
+
+# The machines have no ssh. They share /srv, where each gets a home directory.
+SCP = r'''cat > /usr/local/bin/scp <<'EOF'
+#!/bin/bash
+target=${3#root@10.0.0.}
+mkdir -p /srv/m${target%:*} && cp -r "$2" /srv/m${target%:*}/${target#*:}
+EOF
+chmod +x /usr/local/bin/scp; mkdir /srv/backups'''
+JOIN = '--join=m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3'
+FILES = 'find /etc/cairn /etc/default /etc/systemd/system /srv/backups -type f -exec md5sum {} + -o -print'
+DATA = '/var/lib/cairn/default'
+
+
+def machines(t, names=('m1', 'm2', 'm3')):
+    """Returns machines with Cairn installed, and without openssl."""
+    r = Run(t, BUILT_IN, names=names, has_systemd=True)
+    r.run(r.blocks(INSTALL, 1)[0], on=[ADMIN, *names], cwd=str(ROOT))
+    for name in (ADMIN, *names):
+        r.at(name, 'rm /usr/bin/openssl; rm -r /etc/cairn')  # the packages do not create this directory
+    r.admin(SCP)
+    return r
+
+
+def member_ids(r):
+    """Returns the IDs of the started voters."""
+    out, _, rc = r.admin('cairnctl member list -w json', ok=False)
+    members = json.loads(out)['members'] if rc == 0 else []
+    return {m['ID'] for m in members if m.get('clientURLs') and not m.get('isLearner')}
+
+
+def lose_all(r):
+    for name in r.members:
+        r.site[name].kill()
+    for name in r.members:
+        r.at(name, f'rm -r {DATA}')
+
+
+@covers(*((CLUSTER, heading) for heading in ('Create the certificates', 'Install the members', 'Configure the client', 'Verify')))
+def test_seven_commands(t):
+    r = machines(t)
+    init, = r.blocks(CLUSTER, 1, 'Create the certificates')
+    copy, install, bootstrap = r.blocks(CLUSTER, 3, 'Install the members')
+    steps = [(ADMIN, init), (ADMIN, copy), ('m1', install), ('m2', install), ('m3', bootstrap)]
+    assert sum(len(block.text.replace('\\\n', '').splitlines()) for _, block in steps) == 7
+    for name, block in steps:
+        out = r.run(block._replace(mark=name), cwd='/srv' if name == ADMIN else f'/srv/{name}')
+        print(f'{name}# {block.text}\n{out}')
+    assert 'is running, with the members' in out and 'change log    ok' in out, out
+    r.run_all([*r.blocks(CLUSTER, 1, 'Configure the client'), *r.blocks(CLUSTER, 1, 'Verify')])
+    r.admin('cairnctl put /registry/one 1; cairnctl backup wait')
+
+    pid = r.at('m3', 'systemctl show -P MainPID cairn')
+    out = r.run(bootstrap, cwd='/srv/m3')
+    assert 'Wrote' not in out and 'Nothing was changed' in out and r.at('m3', 'systemctl show -P MainPID cairn') == pid, out
+
+    # A new machine with the old address.
+    before = member_ids(r)
+    r.at('m1', f'systemctl disable --now cairn; rm -r {DATA} /etc/cairn /etc/default/cairn /etc/systemd/system/cairn.service.d')
+    r.run(install, cwd='/srv/m1')
+    until('m1 is replaced', lambda: len(now := member_ids(r)) == 3 and now != before)
+
+    # The first user's procedure, while the empty machines wait.
+    r.admin('etcdctl snapshot save snapshot.db')
+    lose_all(r)
+    for name in r.members:
+        r.at(name, 'systemctl start --no-block cairn')
+    for name in r.members:
+        until(f'{name} waits', lambda: 'set CAIRN_RESTORE=latest' in r.at(name, 'systemctl show -P StatusText cairn')[0])
+    cluster = ','.join(f'm{i}=https://10.0.0.{i}:2380' for i in (1, 2, 3))
+    for i in (1, 2, 3):
+        r.at(f'm{i}', f'etcdctl snapshot restore snapshot.db --name m{i} --initial-cluster {cluster} --initial-cluster-token t '
+                      f'--initial-advertise-peer-urls https://10.0.0.{i}:2380 --data-dir {DATA}')
+    for name in r.members:
+        r.at(name, f'chown -R cairn:cairn {DATA}')
+    r.wait_healthy()
+    assert r.admin('etcdctl get /registry/ --prefix --keys-only')[0].split() == ['/registry/one']
+
+
+def test_restore_on_new_machines(t):
+    r = machines(t)
+    r.prepare_admin()
+    command = f'cairnctl install {JOIN} --pki=pki/member --backup-to=file:///srv/backups/prod --restore=latest --bootstrap'
+
+    def install_all():
+        """As a configuration management tool would: the same command everywhere, at the same time."""
+        for name in r.members:
+            r.at(name, 'mkdir -p /etc/default; echo CAIRN_BACKUP_INTERVAL=1s > /etc/default/cairn')
+        r.site.everywhere(lambda m: m.sh(command), r.members)
+
+    install_all()
+    r.admin('cairnctl put /registry/one 1; cairnctl backup wait')
+    lose_all(r)
+    install_all()
+    assert r.admin('cairnctl get /registry/one --print-value-only')[0] == '1\n'
+
+
+def test_bad_input_changes_nothing(t):
+    r = machines(t, names=('m1',))
+    r.admin('cairnctl pki init; cairnctl pki init --dir=other; mkdir empty')
+
+    def refused(flags, text):
+        before = r.at('m1', FILES, ok=False)[0]
+        _, error, rc = r.at('m1', f'cairnctl install {flags}', ok=False)
+        assert rc != 0 and text in error, (flags, error)
+        assert r.at('m1', FILES, ok=False)[0] == before, flags
+
+    refused(JOIN, 'install requires --join')
+    refused('--join=10.0.0.1,10.0.0.2 --pki=pki', 'List an odd number')
+    refused('--join=10.0.0.7,10.0.0.8,10.0.0.9 --pki=pki', 'cannot find this machine in --join')
+    refused('--join=m1=10.0.0.7 --name=m1 --pki=pki', 'which this machine does not have')
+    refused('--join=10.0.0.1,a.invalid,b.invalid --pki=pki', 'the host a.invalid in --join does not resolve')
+    refused(f'{JOIN} --pki=pki --name=m9', 'no entry called m9')
+    refused(f'{JOIN} --pki=empty', '--pki must be the directory from')
+    refused(f'{JOIN} --pki=pki --backup-to=/srv/backups/prod', 'must begin with file://')
+    refused(f'{JOIN} --pki=pki --backup-to=file:///mnt/prod', 'not on a mounted file system')
+    refused(f'{JOIN} --pki=pki --backup-to=file:///tmp/prod', 'cannot access /tmp')
+    refused(f'{JOIN} --pki=pki --restore=latest', '--restore requires --backup-to')
+    assert 'Run it as root' in r.at('m1', f'setpriv --reuid=nobody cairnctl install {JOIN} --pki=pki', ok=False)[1]
+
+    # The service was tried with its defaults.
+    r.at('m1', 'systemctl start cairn; cairnctl put a 1')
+    refused(f'{JOIN} --pki=pki', 'stop it first')
+    r.at('m1', 'systemctl stop cairn')
+    refused(f'{JOIN} --pki=pki', 'has the data of a cluster with the members')
+    r.at('m1', f'mv {DATA} /var/lib/cairn/trial; echo ETCD_CERT_FILE=/a > /etc/default/cairn')
+    refused(f'{JOIN} --pki=pki', 'ETCD_CERT_FILE is set')
+
+    # The entry is found by its address, and the administrator's directory configures the client.
+    r.at('m1', 'echo ETCD_QUOTA_BACKEND_BYTES=1000000000 > /etc/default/cairn')
+    r.at('m1', 'cairnctl install --join=solo=10.0.0.1 --pki=pki --bootstrap')
+    assert ', solo, https://10.0.0.1:2380' in r.at('m1', 'cairnctl member list', cwd='/')[0]
+    assert 'ETCD_QUOTA_BACKEND_BYTES' in r.at('m1', 'cat /etc/default/cairn')[0]
+    assert DATA in r.at('m1', 'systemctl show -P RequiresMountsFor cairn')[0]
+    refused('--join=solo=10.0.0.1,10.0.0.2,10.0.0.3 --pki=pki', 'another value of CAIRN_JOIN')
+    refused('--join=solo=10.0.0.1 --pki=other', '/etc/cairn/pki/ca.crt exists with other content')
