@@ -72,9 +72,16 @@ void peer_urls_replace(struct peer *p, const struct strv *urls)
 
 void peer_tick(struct peer *p, uint64_t now_ms)
 {
+    bool has_all_streams = true;
     for (int c = 0; c < PEER_CHANNEL_COUNT; c++) {
         peer_writer_tick(&p->writers[c], now_ms);
         peer_reader_tick(&p->readers[c], now_ms);
+        has_all_streams = has_all_streams && p->writers[c].req != NULL && p->readers[c].is_open;
+    }
+    /* A POST to the peer's previous process can fail after all streams have opened again. No other
+     * event would then mark the peer active. */
+    if (has_all_streams) {
+        peer_activate(p);
     }
     peer_pipeline_tick(p, now_ms);
     peer_probe_tick(&p->probe, now_ms);

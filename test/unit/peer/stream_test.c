@@ -309,6 +309,34 @@ static void malformed_stream_is_redialed(void **state)
     assert_int_equal(b->actives, 2);
 }
 
+/* The POST went to the peer's previous process, and times out after all streams have opened. */
+static void late_post_failure_does_not_leave_the_peer_inactive(void **state)
+{
+    struct peer_fixture *b = *state;
+    struct raw_conn msg, app;
+    struct peer_status s;
+    struct buf frame = BUF_INIT;
+    struct raft_message m = message_to_2(RAFT_MSG_HEARTBEAT);
+    b->auto_response = STREAM_OK;
+    fixture_peer_add(b);
+    sim_advance_ms(b->sim, 200);
+    b->auto_response = NULL;
+    peer_send(b->t, &m, 1);
+    stream_open(b, &msg, "message");
+    stream_open(b, &app, "msgapp");
+    peer_frame_link_heartbeat(&frame, PEER_CHANNEL_MESSAGE, compat_rules(COMPAT_3_7));
+    for (int second = 0; second < 12; second++) {
+        chunk_send(b, find_request(b, "GET /raft/stream/message"), buf_slice(&frame));
+        chunk_send(b, find_request(b, "GET /raft/stream/msgapp"), SLICE_LIT("\0"));
+        sim_advance_ms(b->sim, 1000);
+    }
+    assert_int_equal(peer_status(b->t, 2, &s), 0);
+    assert_true(s.stats.sent_failures == 1 && b->inactives == 1 && s.is_active);
+    buf_deinit(&frame);
+    raw_close(&msg);
+    raw_close(&app);
+}
+
 static void non_http_response_is_redialed(void **state)
 {
     struct peer_fixture *b = *state;
@@ -492,6 +520,7 @@ int main(void)
         CASE(dial_request_matches_etcd),
         CASE(received_messages_are_filtered),
         CASE(malformed_stream_is_redialed),
+        CASE(late_post_failure_does_not_leave_the_peer_inactive),
         CASE(non_http_response_is_redialed),
         CASE(silent_stream_is_redialed),
         CASE(rejected_dial_backs_off),
