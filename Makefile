@@ -23,7 +23,7 @@ ETCD_NAMES ?= yes
 ARCH ?=
 
 .DEFAULT_GOAL := all
-.PHONY: all programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
+.PHONY: all programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
 
 help:
 	@sed -n 's/^### \(.*\)/\n\1/p; s/^## /  /p' Makefile | tail -n +2
@@ -123,6 +123,11 @@ nightly: all
 sim: all
 	@$(BUILD)/sim/simulator --seed $(SEED) $(if $(STEPS),--steps $(STEPS)) \
 	  $(if $(SCENARIO),--scenario $(SCENARIO)) --trace $(BUILD)/sim/trace.txt
+
+## sim-join       simulate 1,000 wipes of machines with --join, among crashes and partitions (ARGS="--seed 7 --log")
+sim-join: $(BUILD)/build.ninja
+	@ninja -C $(BUILD) -j $(JOBS) sim/self_replace
+	@$(BUILD)/sim/self_replace $(or $(ARGS),--wipes 1000)
 
 ## sim-marathon   run simulator seeds on all cores for HOURS hours and print how to replay failures; SCENARIO=name,... selects scenarios
 sim-marathon: all

@@ -24,4 +24,10 @@ if get_option('tests')
   test('sim-scenarios', simulator, args: ['--scenario', 'all'], suite: 'sim', timeout: 1200)
   test('sim-twice', simulator, args: ['--from', '1', '--count', '8', '--twice'], suite: 'sim',
     timeout: 1200)
+
+  # The simulation of --join. `make sim-join` runs more wipes.
+  self_replace = executable('self_replace',
+    files('self_replace.c', 'self_replace_checker.c', 'self_replace_machine.c', 'task.c'),
+    include_directories: inc, dependencies: [sim_dep, auto_restore_dep, threads_dep])
+  test('sim-join', self_replace, args: ['--wipes', '100', '--twice'], suite: 'sim', timeout: 1200)
 endif

@@ -4,6 +4,7 @@
 A copy of the tree is built once. For each mutant, the script applies its edits, rebuilds the simulator and runs
 seeds until one fails: first a scenario that stresses the mutated code, then the random mix. The simulator without
 the mutation must pass the same run. A mutant that the simulator cannot reach names a unit test instead of a scenario.
+A mutant of --join names an invariant from J1 to J5 instead, and sim/self_replace must report that very invariant.
 
 usage: tools/sim_mutants.py [--dir build-mutants] [--seeds 400] [--jobs n] [--only name,...] [--list]
 """
@@ -349,6 +350,29 @@ MUTANTS = [
      [('src/store/bolt/pager.c', 'static int recover(', SINGLE_BIT_CORRECTION + 'static int recover('),
       ('src/store/bolt/pager.c', '(void)report_read(tx, ref.id, err, error);',
        'f = f != NULL ? f : correct_bit(tx, ref); (void)report_read(tx, ref.id, err, error);')]),
+    ('join-reuses-learner', 'the leader issues the ID of a learner again if it has not published its name', 'J1',
+     [('src/member/autopilot/admit.c', '} else if (old == NULL) {',
+       '} else if (old != NULL && old->is_learner && !member_is_started(old)) {\n'
+       '        finish(a, old->id, SLICE_NULL);\n    } else if (old == NULL) {')]),
+    ('join-without-nonces', 'the token of a new cluster does not depend on the nonces', 'J1',
+     [('src/member/backup/auto_restore/bootstrap.c', 'p == NULL ? ar->nonce : p->status.nonce);', 'UINT64_C(1));')]),
+    ('join-trusts-silence', 'the leader takes an unreachable peer URL as proof of an empty disk', 'J2',
+     [('src/member/autopilot/admit.c', 'if (response->err != 0 || response->status == 403) {',
+       'if (response->err != 0) {\n        decide(a);\n    } else if (response->status == 403) {')]),
+    ('join-unconfirmed-quorum', 'the leader removes a voter without either check of its quorum', 'J3',
+     [('src/member/autopilot/admit.c', 'step_submit(a, on_read);',
+       'd->step.read.is_serializable = true;\n    step_submit(a, on_read);'),
+      ('src/member/autopilot/decide.c', 'if (f->stable_voters >= needed) {', 'if (f->stable_voters > 0) {')]),
+    ('join-only-copy', 'a leader commits before a quorum has the entry, so a wipe loses it', 'J3',
+     [('src/consensus/raft/quorum.c', 'return sorted[n - (n / 2 + 1)];', 'return sorted[n - (n > 1 ? n / 2 : 1)];')]),
+    ('join-without-the-silent', 'a bootstrap does not wait for unreachable machines', 'J4',
+     [('src/member/backup/auto_restore/bootstrap.c', '(p == NULL || p->state == BARRIER_PEER_WAITING);',
+       '(p == NULL || p->state != BARRIER_PEER_RUNNING);'),
+      ('src/member/backup/auto_restore/auto_restore.c', '.is_excluded = o->is_excluded,',
+       '.is_excluded = o->is_excluded || o->state == BARRIER_PEER_UNREACHABLE,')]),
+    ('join-empty-token', "a peer without a plan counts as one that has staged this machine's token", 'J5',
+     [('src/member/backup/auto_restore/bootstrap.c', 'if (slice_equal(ar->peers[i].status.token, token)) {',
+       'if (ar->peers[i].status.token.len == 0 || slice_equal(ar->peers[i].status.token, token)) {')]),
 ]
 
 
@@ -383,7 +407,7 @@ def edit(tree, edits):
     return before
 
 
-def build(tree, jobs, target='sim/simulator'):
+def build(tree, jobs, target):
     code, text = run(['ninja', '-C', 'build', '-j', str(jobs), target], tree)
     return None if code == 0 else text[-2000:]
 
@@ -403,16 +427,23 @@ def violation_of(exe, plan):
     return m.group(1) if m else f'crashed ({code})'
 
 
+def program_of(scenario):
+    return 'self_replace' if re.fullmatch(r'J\d', scenario) else 'simulator'
+
+
 def find_failing_run(tree, scenario, seeds, jobs):
     """Returns (run number, arguments, violation) of the first run that fails, or None."""
-    exe = str(tree / 'build' / 'sim' / 'simulator')
-    plans = [['--scenario', scenario, '--seed', str(s)] for s in range(1, 1 + seeds // 2)]
-    plans += [['--seed', str(s)] for s in range(1, 1 + seeds - seeds // 2)]
+    exe = str(tree / 'build' / 'sim' / program_of(scenario))
+    if program_of(scenario) == 'self_replace':
+        expected, plans = f'{scenario}:', [['--seed', str(s)] for s in range(1, 1 + seeds)]
+    else:
+        expected, plans = '', [['--scenario', scenario, '--seed', str(s)] for s in range(1, 1 + seeds // 2)]
+        plans += [['--seed', str(s)] for s in range(1, 1 + seeds - seeds // 2)]
     with concurrent.futures.ThreadPoolExecutor(jobs) as pool:
         for at in range(0, len(plans), jobs):
             some = plans[at:at + jobs]
             for n, rule in enumerate(pool.map(lambda plan: violation_of(exe, plan), some)):
-                if rule is not None:
+                if rule is not None and rule.startswith(expected):
                     return at + n + 1, some[n], rule
     return None
 
@@ -445,14 +476,14 @@ def check_mutant(tree, mutant, args):
     if '/' in scenario:
         return check_by_unit_test(tree, scenario, edits, args.jobs)
     before = edit(tree, edits)
-    error = build(tree, args.jobs)
+    error = build(tree, args.jobs, f'sim/{program_of(scenario)}')
     hit = find_failing_run(tree, scenario, args.seeds, args.jobs) if error is None else None
     revert(before)
     if hit is None:
         return False, error or f'NOT FOUND in {args.seeds} runs'
     number, plan, rule = hit
     report = f'run {number} ({" ".join(plan)}): {rule}'
-    if violation_of(str(tree / 'simulator'), plan) is not None:
+    if violation_of(str(tree / program_of(scenario)), plan) is not None:
         return False, f'{report}; BUT WITHOUT THE MUTATION IT FAILS TOO'
     return True, report
 
@@ -477,10 +508,11 @@ def main():
         code, text = run(['meson', 'setup', 'build', '-Dwerror=false'], tree)
         if code != 0:
             raise SystemExit(text)
-    error = build(tree, args.jobs)
-    if error is not None:
-        raise SystemExit(error)
-    shutil.copy2(tree / 'build' / 'sim' / 'simulator', tree / 'simulator')  # baseline without a mutation
+    for program in ('simulator', 'self_replace'):
+        error = build(tree, args.jobs, f'sim/{program}')
+        if error is not None:
+            raise SystemExit(error)
+        shutil.copy2(tree / 'build' / 'sim' / program, tree / program)  # baseline without a mutation
     found = missed = 0
     for mutant in MUTANTS:
         if only and mutant[0] not in only:
