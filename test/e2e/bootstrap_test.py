@@ -124,6 +124,28 @@ def test_refusals_change_nothing(t):
     assert_all_wait(c, 'run `cairnctl bootstrap`')
 
 
+def test_repository_that_was_just_mounted_prevents_a_new_cluster(t):
+    c = with_backup(t)
+    for m in c.members:
+        m.wipe()
+    repository = t.dir / 'repository'
+    repository.rename(t.dir / 'mount')
+    repository.mkdir()
+    assert_all_wait(start_all(c), 'run `cairnctl bootstrap`')
+    (t.dir / 'mount').rename(repository)
+    c.ctl('bootstrap', ok=False)
+    assert c.wait().ctl('get', 'a', '--print-value-only')[0] == '1\n'
+
+
+@pytest.mark.parametrize('flag', ['--restore=5', '--restore=2:latest', '--restore-from=file://{}/other'])
+def test_requested_restore_prevents_a_new_cluster(t, flag):
+    for name in ('repository', 'other'):
+        (t.dir / name).mkdir()
+    c = start_all(JoinCluster(t, size=1, args=[f'--backup-to=file://{t.dir}/repository', flag.format(t.dir)]))
+    c.members[0].wait_for_reason('no member responds')
+    assert 'is requested, but that repository is empty' in c.ctl('bootstrap', '--wait=2s', ok=False)[1]
+
+
 def test_same_settings_restore_a_lost_cluster(t):
     c = with_backup(t)
     first = cluster_id(c)

@@ -16,6 +16,7 @@ chmod +x /usr/local/bin/scp; mkdir /srv/backups'''
 JOIN = '--join=m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3'
 FILES = 'find /etc/cairn /etc/default /etc/systemd/system /srv/backups -type f -exec md5sum {} + -o -print'
 DATA = '/var/lib/cairn/default'
+DROP_INS = '/etc/systemd/system/cairn.service.d'
 
 
 def machines(t, names=('m1', 'm2', 'm3')):
@@ -52,13 +53,13 @@ def test_seven_commands(t):
     for name, block in steps:
         out = r.run(block._replace(mark=name), cwd='/srv' if name == ADMIN else f'/srv/{name}')
         print(f'{name}# {block.text}\n{out}')
-    assert 'is running, with the members' in out and 'change log    ok' in out, out
+    assert 'is running, with the members' in out and 'It is empty' in out and 'change log    ok' in out, out
     r.run_all([*r.blocks(CLUSTER, 1, 'Configure the client'), *r.blocks(CLUSTER, 1, 'Verify')])
     r.admin('cairnctl put /registry/one 1; cairnctl backup wait')
 
     pid = r.at('m3', 'systemctl show -P MainPID cairn')
     out = r.run(bootstrap, cwd='/srv/m3')
-    assert 'Wrote' not in out and 'Nothing was changed' in out and r.at('m3', 'systemctl show -P MainPID cairn') == pid, out
+    assert 'Wrote' not in out and 'already running' in out and 'It has data' in out and r.at('m3', 'systemctl show -P MainPID cairn') == pid, out
 
     # A new machine with the old address.
     before = member_ids(r)
@@ -129,8 +130,20 @@ def test_bad_input_changes_nothing(t):
     refused(f'{JOIN} --pki=pki', 'stop it first')
     r.at('m1', 'systemctl stop cairn')
     refused(f'{JOIN} --pki=pki', 'has the data of a cluster with the members')
+    r.at('m1', f'echo CAIRN_JOIN={JOIN.removeprefix("--join=")} > /etc/default/cairn')
+    refused(f'{JOIN} --pki=pki', 'has the data of a cluster with the members')
     r.at('m1', f'mv {DATA} /var/lib/cairn/trial; echo ETCD_CERT_FILE=/a > /etc/default/cairn')
     refused(f'{JOIN} --pki=pki', 'ETCD_CERT_FILE is set')
+    for setting, text in (('ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380', 'the members use TLS'),
+                          ('ETCD_DATA_DIR=/srv/data', '/srv/data does not exist')):
+        r.at('m1', f'echo {setting} > /etc/default/cairn')
+        refused(f'{JOIN} --pki=pki', text)
+    r.at('m1', 'touch /etc/settings; ln -sf /etc/settings /etc/default/cairn')
+    refused(f'{JOIN} --pki=pki', 'is a symbolic link')
+    r.at('m1', f'rm /etc/default/cairn; mkdir -p {DROP_INS}; '
+               rf'printf "[Service]\nEnvironment=ETCD_DATA_DIR=/var/lib/cairn/trial\n" > {DROP_INS}/own.conf')
+    refused(f'{JOIN} --pki=pki', 'own.conf sets the data or WAL directory')
+    r.at('m1', f'rm {DROP_INS}/own.conf')
 
     # The entry is found by its address, and the administrator's directory configures the client.
     r.at('m1', 'echo ETCD_QUOTA_BACKEND_BYTES=1000000000 > /etc/default/cairn')
@@ -140,3 +153,18 @@ def test_bad_input_changes_nothing(t):
     assert DATA in r.at('m1', 'systemctl show -P RequiresMountsFor cairn')[0]
     refused('--join=solo=10.0.0.1,10.0.0.2,10.0.0.3 --pki=pki', 'another value of CAIRN_JOIN')
     refused('--join=solo=10.0.0.1 --pki=other', '/etc/cairn/pki/ca.crt exists with other content')
+
+
+def test_rerun_uses_edited_settings_and_checks_the_members(t):
+    r = machines(t, names=('m1',))
+    r.admin('cairnctl pki init')
+    r.at('m1', 'install -d -o cairn -g cairn /srv/data /srv/backups/old /srv/backups/new; touch /srv/backups/old/file; '
+               'mkdir -p /etc/default; echo ETCD_DATA_DIR=/srv/data > /etc/default/cairn')
+    command = 'cairnctl install --join=m1=10.0.0.1 --pki=pki --bootstrap'
+    assert 'old is not empty' in r.at('m1', f'{command} --backup-to=file:///srv/backups/old', ok=False)[1]
+    r.at('m1', 'sed -i s,backups/old,backups/new, /etc/default/cairn')
+    assert 'It is empty' in r.at('m1', command)[0]
+
+    r.at('m1', f'sed -i s/^CAIRN_JOIN=.*/CAIRN_JOIN={JOIN.removeprefix("--join=")}/ /etc/default/cairn')
+    _, error, rc = r.at('m1', f'cairnctl install {JOIN} --pki=pki --bootstrap --wait=2s', ok=False)
+    assert rc == 1 and 'm2 is not a member of the running cluster' in error, error

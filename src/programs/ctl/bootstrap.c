@@ -8,6 +8,7 @@
 #include <inttypes.h>
 
 #include "ctl/member_query.h"
+#include "ctl/pki_cmd.h"
 #include "wire/join.pb-c.h"
 
 enum {
@@ -18,6 +19,7 @@ enum {
 
 struct bootstrap {
     struct ctl *c;
+    const struct join_list *expected; /* may be NULL */
     bool has_seen_waiting;
     bool is_running;
     struct buf reason;  /* of the current round */
@@ -32,41 +34,88 @@ static void reason_set(struct bootstrap *b, struct slice endpoint, const char *t
     }
 }
 
-static void result_print(struct bootstrap *b, const Etcdserverpb__MemberListResponse *list)
+static void names_append(const Etcdserverpb__MemberListResponse *list, struct buf *out)
 {
-    struct buf *out = &b->c->out;
-    buf_printf(out, "Cluster %" PRIx64 " is %srunning, with the members", list->header->cluster_id,
-               b->has_seen_waiting ? "" : "already ");
     for (size_t i = 0; i < list->n_members; i++) {
         const char *name = list->members[i]->name;
         buf_printf(out, "%s %s", i > 0 ? "," : "", name[0] != '\0' ? name : "(not started)");
     }
-    buf_append_cstr(out, b->has_seen_waiting ? ".\n" : ". Nothing was changed.\n");
 }
 
-/* A member has client URLs once it has served. */
+static void result_print(struct bootstrap *b, const Etcdserverpb__MemberListResponse *list,
+                         int64_t revision)
+{
+    struct buf *out = &b->c->out;
+    buf_printf(out, "Cluster %" PRIx64 " is %srunning, with the members", list->header->cluster_id,
+               b->has_seen_waiting ? "" : "already ");
+    names_append(list, out);
+    if (revision == 1) {
+        buf_append_cstr(out, ".\nIt is empty: no backup was restored.\n");
+    } else {
+        buf_printf(out, ".\nIt has data, at revision %" PRId64 ".\n", revision);
+    }
+}
+
+static bool has_entry(struct ctl *c, const Etcdserverpb__MemberListResponse *list,
+                      const struct join_entry *e)
+{
+    const char *url = ctl_pki_path(c, "https://%s:%u", e->host, e->peer_port);
+    for (size_t i = 0; i < list->n_members; i++) {
+        if (list->members[i]->n_peerurls > 0 && strcmp(list->members[i]->peerurls[0], url) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A founding member has a name from the start, and client URLs once it has served. */
+static int members_check(struct bootstrap *b, const Etcdserverpb__MemberListResponse *list)
+{
+    struct ctl *c = b->c;
+    for (size_t i = 0; i < list->n_members; i++) {
+        const Etcdserverpb__Member *m = list->members[i];
+        if (m->n_clienturls == 0 && m->name[0] != '\0' && !m->islearner) {
+            return cli_fail(&c->fail, CLI_RC_ERROR, "the member %s has not started yet", m->name);
+        }
+    }
+    for (size_t i = 0; b->expected != NULL && i < b->expected->count; i++) {
+        if (!has_entry(c, list, &b->expected->items[i])) {
+            int rc = cli_fail(&c->fail, CLI_RC_ERROR,
+                              "%s is not a member of the running cluster, which has the members",
+                              b->expected->items[i].name);
+            names_append(list, &c->fail.text);
+            return rc;
+        }
+    }
+    return 0;
+}
+
 static int member_query(struct bootstrap *b, const struct slice *endpoint)
 {
+    struct ctl *c = b->c;
     struct client *client;
     Etcdserverpb__MemberListResponse list;
-    int rc = ctl_connect_to(b->c, endpoint, 1, &client);
+    Etcdserverpb__StatusRequest request = ETCDSERVERPB__STATUS_REQUEST__INIT;
+    Etcdserverpb__StatusResponse status;
+    int rc = ctl_connect_to(c, endpoint, 1, &client);
     if (rc != 0) {
         return rc;
     }
-    rc = ctl_fetch_members(b->c, client, &list);
+    rc = ctl_fetch_members(c, client, &list);
+    rc = rc != 0 ? rc
+                 : ctl_rpc_pb(c, client, "/etcdserverpb.Maintenance/Status", CTL_RETRYABLE,
+                              &request.base, &etcdserverpb__status_response__descriptor,
+                              &status.base, NULL);
     client_destroy(client);
-    if (rc != 0 || list.header == NULL) {
-        return rc != 0 ? rc : ctl_bad_reply(b->c, ERR_MALFORMED);
+    if (rc != 0 || list.header == NULL || status.header == NULL) {
+        return rc != 0 ? rc : ctl_bad_reply(c, ERR_MALFORMED);
     }
-    for (size_t i = 0; b->has_seen_waiting && i < list.n_members; i++) {
-        if (list.members[i]->n_clienturls == 0 && !list.members[i]->islearner) {
-            return cli_fail(&b->c->fail, CLI_RC_ERROR, "the member %s has not started yet",
-                            list.members[i]->name);
-        }
+    rc = members_check(b, &list);
+    b->is_running = rc == 0;
+    if (b->is_running) {
+        result_print(b, &list, status.header->revision);
     }
-    b->is_running = true;
-    result_print(b, &list);
-    return 0;
+    return rc;
 }
 
 /* A waiting machine has no users, so this call is made without a login. */
@@ -131,9 +180,9 @@ static void progress_print(struct bootstrap *b)
     }
 }
 
-int ctl_bootstrap(struct ctl *c)
+int ctl_bootstrap(struct ctl *c, const struct join_list *expected)
 {
-    struct bootstrap b = {.c = c};
+    struct bootstrap b = {.c = c, .expected = expected};
     int64_t wait_ms = cli_number(c->cli, "wait") / 1000000;
     uint64_t start_ms = env_mono_ms(c->env), no_problem_ms = start_ms;
     int rc;
@@ -147,10 +196,11 @@ int ctl_bootstrap(struct ctl *c)
             break;
         }
         if (is_late) {
-            rc = cli_fail(&c->fail, CLI_RC_ERROR, "no cluster is running yet: %s",
+            rc = cli_fail(&c->fail, CLI_RC_ERROR, "the cluster is not ready: %s",
                           buf_cstr(&b.reason));
             buf_append_cstr(&c->advice,
-                            "  Start all listed machines, and run the command again.\n");
+                            "  Remove that cause, check that all listed machines run, and run the "
+                            "command again.\n");
             break;
         }
         progress_print(&b);
@@ -168,5 +218,5 @@ int ctl_run_bootstrap(struct cli_ctx *ctx)
     int rc =
         ctl_require_args(c, 0, "bootstrap takes no arguments. Name a machine with --endpoints.");
     rc = rc != 0 ? rc : ctl_load_settings(c);
-    return rc != 0 ? rc : ctl_bootstrap(c);
+    return rc != 0 ? rc : ctl_bootstrap(c, NULL);
 }

@@ -8,6 +8,7 @@
 #define CTL_BOOTSTRAP_H
 
 #include "ctl/ctl.h"
+#include "membership/join_list.h"
 
 #define CTL_BOOTSTRAP_WAIT_FLAG                                                                    \
     {                                                                                              \
@@ -15,8 +16,9 @@
     }
 
 /* Requests a new cluster at c->endpoints until one runs, or --wait has passed. Prints the progress
- * and the result. Returns 0, or an exit status with ctl.fail set. */
-MUST_USE int ctl_bootstrap(struct ctl *c);
+ * and the result. The cluster must have all entries of `expected` as members, unless that is NULL.
+ * Returns 0, or an exit status with ctl.fail set. */
+MUST_USE int ctl_bootstrap(struct ctl *c, const struct join_list *expected);
 /* Runs `bootstrap`. */
 int ctl_run_bootstrap(struct cli_ctx *ctx);
 

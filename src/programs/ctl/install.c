@@ -139,16 +139,16 @@ static int client_configure(struct install_plan *p)
     return rc;
 }
 
-/* A member with data is never restarted, because the others may be restarting too. */
+/* A member with data is never restarted, because the others may be restarting too. A
+ * waiting machine always is, because its process may have older settings than the files. */
 static int service_start(struct install_plan *p)
 {
     struct ctl *c = p->c;
     bool is_changed = p->file_count > 0;
     int rc = command_run(c, "systemctl daemon-reload");
     rc = rc != 0 ? rc : command_run(c, "systemctl enable cairn");
-    rc = rc != 0 ? rc
-                 : command_run(c, is_changed && !p->has_data ? "systemctl restart --no-block cairn"
-                                                             : "systemctl start --no-block cairn");
+    rc = rc != 0 || p->has_data ? rc : command_run(c, "systemctl stop cairn");
+    rc = rc != 0 ? rc : command_run(c, "systemctl start --no-block cairn");
     if (rc == 0 && is_changed && p->has_data) {
         buf_append_cstr(&c->err,
                         "Warning: if the member was already running, the new settings apply "
@@ -279,7 +279,7 @@ static int cluster_create(struct install_plan *p)
         return 0;
     }
     ctl_flush(c);
-    int rc = ctl_bootstrap(c);
+    int rc = ctl_bootstrap(c, &p->list);
     return rc != 0 || !p->has_backup ? rc : backup_verify(c);
 }
 

@@ -100,6 +100,28 @@ static int unit_read(struct install_plan *p, struct buf *out)
                          "first; see docs/get-started/install.md");
 }
 
+/* The plan would examine and protect the wrong directory. */
+static int drop_ins_check(struct install_plan *p)
+{
+    struct strv names = {0};
+    int rc = 0;
+    (void)!env_list_names(p->c->env->disk, DROP_IN_DIR, &names);
+    for (size_t i = 0; rc == 0 && i < names.count; i++) {
+        const char *path = ctl_pki_path(p->c, DROP_IN_DIR "/%s", names.items[i]);
+        struct buf text = BUF_INIT;
+        rc = file_read(p, path, &text);
+        if (rc == 0 && (strstr(buf_cstr(&text), "ETCD_DATA_DIR") != NULL ||
+                        strstr(buf_cstr(&text), "ETCD_WAL_DIR") != NULL)) {
+            rc = FAIL(
+                p, "%s sets the data or WAL directory. Move that setting to " MEMBER_SETTINGS_FILE,
+                path);
+        }
+        buf_wipe(&text);
+    }
+    strv_deinit(&names);
+    return rc;
+}
+
 static int settings_read(struct install_plan *p)
 {
     static const char *const conflicts[] = {"ETCD_CONFIG_FILE",          "ETCD_CERT_FILE",
@@ -124,7 +146,11 @@ static int settings_read(struct install_plan *p)
                       conflicts[i]);
         }
     }
-    return rc;
+    if (rc == 0 && strstr(install_plan_setting(p, "ETCD_LISTEN_PEER_URLS"), "http://") != NULL) {
+        rc = FAIL(p, "ETCD_LISTEN_PEER_URLS has an http:// URL, but the members use TLS. Remove it "
+                     "from " MEMBER_SETTINGS_FILE " and " ETCD_SETTINGS_FILE);
+    }
+    return rc != 0 ? rc : drop_ins_check(p);
 }
 
 /* An empty `value` leaves the variable as it is. */
@@ -168,6 +194,12 @@ static int settings_plan(struct install_plan *p)
     }
     struct env_stat st = {.mode = 0644};
     (void)p->c->env->disk->ops->stat(p->c->env->disk, MEMBER_SETTINGS_FILE, &st);
+    if (st.is_link) {
+        return FAIL(p,
+                    MEMBER_SETTINGS_FILE " is a symbolic link, and is never replaced. Add these "
+                                         "lines to it, and run the command again:\n%s",
+                    buf_cstr(&p->additions));
+    }
     struct buf *text = file_add(p, MEMBER_SETTINGS_FILE, st.mode);
     rc = file_read(p, MEMBER_SETTINGS_FILE, text);
     buf_printf(text, "%s# Added by `cairnctl install`.\n%s", text->len > 0 ? "\n" : "",
@@ -316,7 +348,7 @@ static int pki_plan(struct install_plan *p)
 
 /* ---- the data directory ---- */
 
-/* Data that --join has not created may be of another cluster, such as a trial of a single member. */
+/* Existing data may be of another cluster, such as a trial of a single member. */
 static int data_check(struct install_plan *p, const char *dir, const char *db)
 {
     struct buf members = BUF_INIT, error = BUF_INIT;
@@ -324,10 +356,14 @@ static int data_check(struct install_plan *p, const char *dir, const char *db)
         ctl_pki_path(p->c, ",%s=https://%s:%u,", p->self->name, p->self->host, p->self->peer_port);
     int rc = 0;
     if (restore_members_read(p->c->env->disk, db, &members, &error) != 0) {
-        rc = FAIL(p,
-                  "%s has data whose members cannot be read (%s). If the member is running, stop "
-                  "it first. If its data is not needed, move the directory away",
-                  dir, buf_cstr(&error));
+        /* An installed member that is running holds the lock. */
+        rc = install_plan_setting(p, "CAIRN_JOIN")[0] != '\0'
+                 ? 0
+                 : FAIL(p,
+                        "%s has data whose members cannot be read (%s). If the member is running, "
+                        "stop "
+                        "it first. If its data is not needed, move the directory away",
+                        dir, buf_cstr(&error));
     } else if (strstr(ctl_pki_path(p->c, ",%s,", buf_cstr(&members)), entry) == NULL) {
         rc = FAIL(p,
                   "%s has the data of a cluster with the members %s, which does not match --join. "
@@ -337,6 +373,21 @@ static int data_check(struct install_plan *p, const char *dir, const char *db)
     buf_deinit(&members);
     buf_deinit(&error);
     return rc;
+}
+
+/* Appends the setting that lets the service write to a directory outside its state directory. */
+static int directory_allow(struct install_plan *p, const char *dir, struct buf *drop_in)
+{
+    if (dir[0] == '\0' || is_below(dir, STATE_DIR)) {
+        return 0;
+    }
+    buf_printf(drop_in, "[Service]\nReadWritePaths=%s\n", dir);
+    return env_exists(p->c->env->disk, dir)
+               ? 0
+               : FAIL(p,
+                      "%s does not exist. Check its mount, and run `install -d -m 0700 -o cairn -g "
+                      "cairn %s`",
+                      dir, dir);
 }
 
 /* Without its mount, the data directory would look like a lost disk. */
@@ -351,14 +402,15 @@ static int data_plan(struct install_plan *p)
     }
     char *db = data_dir_path(dir, DATA_DIR_DB);
     p->has_data = env_exists(p->c->env->disk, db);
-    int rc = p->has_data && install_plan_setting(p, "CAIRN_JOIN")[0] == '\0'
-                 ? data_check(p, dir, db)
-                 : 0;
+    int rc = p->has_data ? data_check(p, dir, db) : 0;
     mem_free(db);
-    return rc != 0 ? rc
-                   : drop_in_require(p, "mounts.conf",
-                                     ctl_pki_path(p->c, "[Unit]\nRequiresMountsFor=%s%s%s\n", dir,
-                                                  wal[0] != '\0' ? " " : "", wal));
+    struct buf drop_in = BUF_INIT;
+    buf_printf(&drop_in, "[Unit]\nRequiresMountsFor=%s%s%s\n", dir, wal[0] != '\0' ? " " : "", wal);
+    rc = rc != 0 ? rc : directory_allow(p, dir, &drop_in);
+    rc = rc != 0 ? rc : directory_allow(p, wal, &drop_in);
+    rc = rc != 0 ? rc : drop_in_require(p, "mounts.conf", buf_cstr(&drop_in));
+    buf_deinit(&drop_in);
+    return rc;
 }
 
 /* ---- the backup repository ---- */
@@ -390,9 +442,12 @@ static int repository_plan(struct install_plan *p, const char *dir)
         p->repository = dir;
     }
     /* With the parent, a repository that appears after the start is writable too. */
-    return drop_in_require(
-        p, "backup.conf",
-        ctl_pki_path(p->c, "[Service]\nReadWritePaths=-%s\n", parent[0] != '\0' ? parent : dir));
+    static const char *const shared[] = {"", "/etc", "/opt", "/run", "/usr", "/var", "/var/lib"};
+    for (size_t i = 0; i < ARRAY_LEN(shared); i++) {
+        parent = strcmp(parent, shared[i]) == 0 ? dir : parent;
+    }
+    return drop_in_require(p, "backup.conf",
+                           ctl_pki_path(p->c, "[Service]\nReadWritePaths=-%s\n", parent));
 }
 
 static int backup_plan(struct install_plan *p)

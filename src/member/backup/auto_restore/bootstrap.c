@@ -35,9 +35,13 @@ static void problem_describe(const struct auto_restore *ar, struct buf *out)
                    "%s is not empty. To restore its backup, set CAIRN_RESTORE=latest on every "
                    "machine. To create a new cluster, set CAIRN_BACKUP_TO to another repository",
                    url);
-    } else if (ar->destination_timeline != 0) {
-        buf_printf(out, "%s contains a backup. Set CAIRN_BACKUP_TO to another repository",
-                   ar->destination.store->url);
+    } else if (ar->options.has_restore_from || ar->timeline != 0 ||
+               (ar->mode == RESTORE_MODE_RESTORE && ar->target.kind != BACKUP_LATEST)) {
+        buf_printf(
+            out,
+            "a restore from %s is requested, but that repository is empty. Check its URL and "
+            "mount. To create a new cluster, remove CAIRN_RESTORE and CAIRN_RESTORE_FROM",
+            url);
     } else if (env_mono_ms(ar->env) < ar->retry_at_ms) {
         buf_append_slice(out, buf_slice(&ar->restore_error));
     }
@@ -111,6 +115,16 @@ static bool has_peer_staged(const struct auto_restore *ar, struct slice token)
     return false;
 }
 
+bool auto_restore_bootstrap_is_proposed(const struct auto_restore *ar)
+{
+    for (size_t i = 0; i < ar->peer_count; i++) {
+        if (ar->peers[i].state == BARRIER_PEER_WAITING && ar->peers[i].status.token.len > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* ---- staging ---- */
 
 static int plan_write(struct auto_restore *ar, const char *token)
@@ -162,6 +176,7 @@ static int stage(struct auto_restore *ar, const char *token)
         return err;
     }
     ar->is_staged = true;
+    ar->repo_refresh_ms = 0;
     log_info("prepared a new cluster; waiting for the other machines",
              LOG_HEX("cluster-id", ar->staged.plan.cluster_id));
     FAILPOINT(joinAfterBootstrapStaged);
@@ -190,9 +205,12 @@ int auto_restore_bootstrap_try(struct auto_restore *ar, bool is_requested)
 static bool is_plan_void(struct auto_restore *ar, struct buf *error)
 {
     struct buf token = BUF_INIT;
+    bool are_all_waiting = token_compute(ar, &token);
     if (!slice_equal_cstr(ar->staged.plan.members, ar->member->initial_cluster)) {
         buf_append_cstr(error, "--join has changed");
-    } else if (token_compute(ar, &token) && !has_peer_problem(ar, error) &&
+    } else if (are_all_waiting && ar->problem.len > 0) {
+        buf_append_slice(error, buf_slice(&ar->problem));
+    } else if (are_all_waiting && !has_peer_problem(ar, error) &&
                !slice_equal(buf_slice(&token), ar->staged.token)) {
         buf_append_cstr(error,
                         "a machine was restarted or wiped before it had prepared its member");
@@ -218,18 +236,24 @@ int auto_restore_bootstrap_step(struct auto_restore *ar, struct buf *error)
 {
     struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX];
     ensure(auto_restore_is_bootstrapping(ar));
+    /* The repository is read first, so that a member that has written to it is seen when polled. */
+    bool is_checked = auto_restore_repository_refresh(ar, false);
+    auto_restore_bootstrap_check(ar);
     auto_restore_poll_peers(ar);
     struct restore_barrier barrier = auto_restore_barrier_of(ar, peers);
-    barrier.quiet_min_ms = 0; /* the repository was empty */
+    barrier.quiet_min_ms = 0; /* the repository is empty */
     enum restore_barrier_decision decision = restore_barrier_evaluate(&barrier, error); /* J4 */
     buf_clear(error);
-    if (decision == BARRIER_PROCEED) {
-        FAILPOINT(joinBeforeBootstrapStart);
-        return 0;
-    }
     if (decision == BARRIER_REFUSE) {
         buf_append_cstr(error, "a cluster is already running");
-    } else if (!is_plan_void(ar, error)) {
+    } else if (decision == BARRIER_PROCEED && !is_checked) {
+        ar->repo_refresh_ms = 0;
+        wait_describe(ar, error);
+        return ERR_AGAIN;
+    } else if (decision == BARRIER_PROCEED && (ar->problem.len == 0 || !is_plan_void(ar, error))) {
+        FAILPOINT(joinBeforeBootstrapStart);
+        return 0;
+    } else if (error->len == 0 && !is_plan_void(ar, error)) {
         wait_describe(ar, error);
         return ERR_AGAIN;
     }

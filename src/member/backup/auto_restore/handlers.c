@@ -125,7 +125,9 @@ static void on_bootstrap(struct grpc_call *call, struct slice msg)
                  LOG_STR("remote-addr", grpc_call_peer(call)),
                  LOG_STR("certificate", has_name ? name : ""));
     }
-    auto_restore_bootstrap_request(ar);
+    if (ar->refusal.len == 0) { /* a refused request must not take effect when the cause ends */
+        auto_restore_bootstrap_request(ar);
+    }
     arena_init(&arena, 0);
     response.reason = wire_pb_string(&arena, buf_slice(&ar->status));
     response.problem = wire_pb_string(&arena, buf_slice(&ar->refusal));

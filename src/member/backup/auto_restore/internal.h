@@ -178,6 +178,10 @@ MUST_USE int auto_restore_join(struct auto_restore *ar, struct auto_restore_resu
 void auto_restore_bootstrap_request(struct auto_restore *ar);
 /* Returns true once for each request. */
 bool auto_restore_bootstrap_take_request(struct auto_restore *ar);
+/* Reads the state of the repository for --join, if it is due or `is_urgent`. Returns whether it did. */
+bool auto_restore_repository_refresh(struct auto_restore *ar, bool is_urgent);
+/* Returns true if a peer has staged a new cluster, as of the last poll. */
+bool auto_restore_bootstrap_is_proposed(const struct auto_restore *ar);
 /* Updates ar->problem from the state of the repository. */
 void auto_restore_bootstrap_check(struct auto_restore *ar);
 /* Stages a new cluster if the last poll and ar->problem allow it, and it is requested here or was

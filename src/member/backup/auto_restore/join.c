@@ -273,6 +273,8 @@ static void no_member_step(struct auto_restore *ar, bool is_requested, struct bu
                    "%s has no usable recovery point although it contains %s. Check the URL and "
                    "the keys with `cairnutl backup ls`",
                    url, buf_cstr(&ar->repo_detail));
+    } else if (is_requested) {
+        buf_append_cstr(reason, "A new cluster needs all listed machines");
     } else {
         buf_append_cstr(reason,
                         "If the cluster exists, start its members and check that their data "
@@ -283,8 +285,11 @@ static void no_member_step(struct auto_restore *ar, bool is_requested, struct bu
 
 /* ---- the loop ---- */
 
-static void repository_refresh(struct auto_restore *ar)
+bool auto_restore_repository_refresh(struct auto_restore *ar, bool is_urgent)
 {
+    if (!is_urgent && env_mono_ms(ar->env) < ar->repo_refresh_ms) {
+        return false;
+    }
     buf_clear(&ar->repo_newest);
     buf_clear(&ar->repo_detail);
     bool is_ignored = ar->mode == RESTORE_MODE_NONE ||
@@ -292,6 +297,7 @@ static void repository_refresh(struct auto_restore *ar)
     ar->repo_state = is_ignored ? RESTORE_REPO_EMPTY
                                 : auto_restore_inspect(ar, &ar->repo_newest, &ar->repo_detail);
     ar->repo_refresh_ms = env_mono_ms(ar->env) + AUTO_RESTORE_LIST_PERIOD_MS;
+    return true;
 }
 
 static int unstaged_step(struct auto_restore *ar, bool is_requested,
@@ -300,10 +306,11 @@ static int unstaged_step(struct auto_restore *ar, bool is_requested,
     struct restore_live_peer live;
     auto_restore_poll_peers(ar);
     auto_restore_find_live_peer(ar, &live);
-    if (live.url == NULL && env_mono_ms(ar->env) >= ar->repo_refresh_ms) {
+    /* A repository that was mounted a moment ago must prevent a new cluster. */
+    bool may_stage = is_requested || auto_restore_bootstrap_is_proposed(ar);
+    if (live.url == NULL && auto_restore_repository_refresh(ar, may_stage)) {
         buf_clear(&ar->backup_members);
         /* The peers are polled again, so that a member that has written to the repository is seen. */
-        repository_refresh(ar);
         auto_restore_poll_peers(ar);
         auto_restore_find_live_peer(ar, &live);
     }
