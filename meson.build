@@ -47,7 +47,7 @@ layers = {
   'member': ['usage', 'health', 'membership', 'apply', 'state_machine', 'core', 'driver', 'peer', 'service',
     'httpapi', 'backup/restore', 'backup/repository', 'backup/recovery', 'backup/uploader', 'integrity', 'autopilot',
     'node', 'backup/auto_restore'],
-  'programs': ['client', 'cli', 'audit', 'tracing', 'config', 'certificates', 'server', 'proxy', 'utl', 'ctl', 'main'],
+  'programs': ['client', 'cli', 'audit', 'tracing', 'standby', 'config', 'certificates', 'server', 'proxy', 'utl', 'ctl', 'main'],
 }
 inc_paths = ['.', 'include']
 foreach layer, modules : layers

@@ -76,6 +76,7 @@ nav:
   - Backup:
       - how-to/snapshot-backup-and-restore.md
       - how-to/continuous-backup.md
+      - how-to/back-up-existing-etcd.md
       - how-to/backup-to-s3.md
       - how-to/encrypt-backups.md
       - how-to/verify-backups.md
@@ -128,6 +129,7 @@ nav:
       - internals/backup.md
       - internals/integrity.md
       - internals/join.md
+      - internals/standby.md
       - internals/fairness.md
       - internals/pki.md
       - internals/simulator.md

@@ -52,8 +52,19 @@ export async function call(path, body = {}, { origin = '', ms = REQUEST_TIMEOUT_
   } catch (e) {
     throw new ApiError(e.name === 'TimeoutError' ? `no response within ${ms / 1000} s` : 'no response', 0);
   }
-  if (!response.ok) throw await errorOf(response);
-  return response.json();
+  if (response.ok) return response.json();
+  const error = await errorOf(response);
+  const local = error.message.includes('serves only serializable reads') && serializable(path, body);
+  if (!local) throw error;
+  return call(path, local, { origin, ms });
+}
+
+// Returns the serializable form of a read, which a standby needs, or null if it already has that form.
+function serializable(path, body) {
+  const ranges = path === 'kv/txn' ? body.success.map((op) => op.request_range) : [body];
+  if (ranges.every((r) => r.serializable)) return null;
+  const changed = ranges.map((r) => ({ ...r, serializable: true }));
+  return path === 'kv/txn' ? { ...body, success: changed.map((r) => ({ request_range: r })) } : changed[0];
 }
 
 export async function logIn(name, password) {

@@ -16,7 +16,7 @@ if get_option('fuzz')
     'peer_port': [peer_dep, sim_dep], 'peer_probe': [peer_dep],
     'proxy_namespace': [proxy_dep],
     'quota_file': [driver_dep], 'raft_confchange': [raft_dep], 'restore_barrier': [auto_restore_dep], 's3_xml': [objstore_dep], 's3_credentials': [objstore_dep], 'snap_load': [snap_dep],
-    'srv_response': [os_dep],
+    'srv_response': [os_dep], 'standby': [mvcc_dep],
     'tls_cert': [tls_dep, ssl_dep, crypto_dep], 'tls_feed': [tls_dep, ssl_dep, crypto_dep],
     'traceparent': [tracing_dep], 'tracing_decode': [tracing_dep],
     'usage_key': [usage_dep], 'membership_replay': [membership_dep, schema_dep, backend_dep],
@@ -28,6 +28,7 @@ if get_option('fuzz')
   # Additional sources from test/lib.
   fuzz_extra = {
     'backup_cms': files('../lib/certs.c', '../lib/memfs.c'),
+    'standby': files('../lib/fake_backend.c', '../../src/programs/standby/assemble.c'),
     'tls_feed': files('../lib/certs.c', '../lib/memfs.c'),
   }
   foreach name, deps : fuzz_targets

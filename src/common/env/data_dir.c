@@ -11,6 +11,7 @@ static const char *const PATHS[] = {
     [DATA_DIR_ORIGIN] = "member/origin",
     [DATA_DIR_QUOTA] = "member/cairn/quota",
     [DATA_DIR_RESYNC_MARKER] = "member/cairn/repair-wanted",
+    [DATA_DIR_STANDBY] = "member/cairn/standby",
     [DATA_DIR_OLD_DB] = "member/cairn/db.damaged",
     [DATA_DIR_BACKUP_TIMELINES] = "member/backup-timelines",
     [DATA_DIR_BACKUP_FINGERPRINTS] = "member/backup-fingerprints",

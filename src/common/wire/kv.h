@@ -244,6 +244,7 @@ enum wire_internal_field {
     WIRE_INTERNAL_MEMBER_ATTR_SET = 1301,
     WIRE_INTERNAL_DOWNGRADE_INFO_SET = 1302,
     WIRE_INTERNAL_DOWNGRADE_VERSION_TEST = 9900,
+    WIRE_INTERNAL_STANDBY = 20000, /* Cairn's own (struct wire_standby); never sent to a peer */
 };
 
 struct wire_internal {
@@ -262,6 +263,19 @@ size_t wire_internal_size(const struct wire_internal *r);
 /* Encodes an InternalRaftRequest into exactly wire_internal_size bytes. Fields are in numeric
  * order, so the header (100) may precede or follow the request. */
 void wire_internal_encode(const struct wire_internal *r, uint8_t *out);
+
+/* The body of WIRE_INTERNAL_STANDBY: a revision of the standby's source, or a compaction. The
+ * events follow the two numbers, so decoding does not scan them. */
+struct wire_standby {
+    int64_t revision;         /* field 1; 0 for a compaction */
+    int64_t compact_revision; /* field 2 */
+    struct slice events;      /* fields WIRE_WATCH_EVENTS, as in a WatchResponse; not validated */
+};
+
+/* Decodes the body of WIRE_INTERNAL_STANDBY. `events` is a slice into `in`. */
+MUST_USE int wire_standby_decode(struct slice in, struct wire_standby *out);
+/* Appends the body of WIRE_INTERNAL_STANDBY. More events may be appended afterward. */
+void wire_standby_encode(struct buf *out, const struct wire_standby *r);
 
 /* The legacy v2 Request that etcd 3.5 writes (storage-formats 3.11). */
 struct wire_v2_request {

@@ -12,6 +12,7 @@
 #include "wire/field_internal.h"
 
 enum { INTERNAL_LEGACY_ID = 1, HEADER_ID = 1, HEADER_USERNAME = 2, HEADER_AUTH_REVISION = 3 };
+enum { STANDBY_REVISION = 1, STANDBY_COMPACT_REVISION = 2 };
 
 static bool is_request_field(uint32_t field)
 {
@@ -23,7 +24,7 @@ static bool is_request_field(uint32_t field)
             field <= WIRE_INTERNAL_AUTH_ROLE_REVOKE_PERMISSION) ||
            (field >= WIRE_INTERNAL_CLUSTER_VERSION_SET &&
             field <= WIRE_INTERNAL_DOWNGRADE_INFO_SET) ||
-           field == WIRE_INTERNAL_DOWNGRADE_VERSION_TEST;
+           field == WIRE_INTERNAL_DOWNGRADE_VERSION_TEST || field == WIRE_INTERNAL_STANDBY;
 }
 
 static int merge_request_header(struct slice in, struct wire_internal *r)
@@ -107,6 +108,31 @@ void wire_internal_encode(const struct wire_internal *r, uint8_t *out)
     if (r->which > WIRE_INTERNAL_HEADER) {
         (void)wire_put_message(out, r->which, r->body);
     }
+}
+
+int wire_standby_decode(struct slice in, struct wire_standby *out)
+{
+    struct wire_standby r = {.events = in};
+    struct wire_scan s;
+    for (wire_scan_init(&s, in); wire_scan_next(&s) && s.type == WIRE_VARINT;) {
+        switch (s.field) {
+        case STANDBY_REVISION: wire_read_i64(&s, &r.revision); break;
+        case STANDBY_COMPACT_REVISION: wire_read_i64(&s, &r.compact_revision); break;
+        default: return ERR_MALFORMED;
+        }
+        r.events = slice_make(s.p, (size_t)(s.end - s.p));
+    }
+    if (s.err == 0) {
+        *out = r;
+    }
+    return s.err;
+}
+
+void wire_standby_encode(struct buf *out, const struct wire_standby *r)
+{
+    wire_append_u64(out, STANDBY_REVISION, (uint64_t)r->revision);
+    wire_append_u64(out, STANDBY_COMPACT_REVISION, (uint64_t)r->compact_revision);
+    buf_append_slice(out, r->events);
 }
 
 static bool is_v2_method(struct slice s)

@@ -46,7 +46,7 @@ static int read_event_kv(const struct wire_scan *s, bool *has, struct wire_kv *k
     return wire_kv_merge(s->bytes, kv);
 }
 
-static int decode_event(struct slice in, struct wire_event *e)
+int wire_event_decode(struct slice in, struct wire_event *e)
 {
     struct wire_scan s;
     int err = 0;
@@ -79,8 +79,8 @@ static int read_watch_field(const struct wire_scan *s, struct wire_watch_resp *r
     case 6: wire_read_bytes(s, &r->cancel_reason); break;
     case 7: wire_read_bool(s, &r->fragment); break;
     case WIRE_WATCH_EVENTS:
-        if (s->type == WIRE_LEN) {
-            return decode_event(s->bytes, &r->events[r->event_count++]);
+        if (s->type == WIRE_LEN && r->events != NULL) {
+            return wire_event_decode(s->bytes, &r->events[r->event_count++]);
         }
         break;
     default: break;
@@ -93,7 +93,9 @@ int wire_watch_resp_decode(struct slice in, struct arena *a, struct wire_watch_r
     struct wire_watch_resp r = {0};
     struct wire_scan s;
     int err = 0;
-    r.events = wire_alloc_repeated(a, in, WIRE_WATCH_EVENTS, sizeof(*r.events), &err);
+    if (a != NULL) {
+        r.events = wire_alloc_repeated(a, in, WIRE_WATCH_EVENTS, sizeof(*r.events), &err);
+    }
     wire_scan_init(&s, in);
     while (err == 0 && wire_scan_next(&s)) {
         err = read_watch_field(&s, &r);

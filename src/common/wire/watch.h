@@ -40,12 +40,14 @@ size_t wire_event_size(enum wire_event_type type, size_t kv_len, const struct sl
 /* Encodes such an Event into exactly wire_event_size bytes at `out`. */
 void wire_event_encode(enum wire_event_type type, struct slice kv, const struct slice *prev,
                        uint8_t *out);
+/* Decodes an Event. Byte fields are slices into `in`. Errors are as in kv.h. */
+MUST_USE int wire_event_decode(struct slice in, struct wire_event *e);
 
 /* Appends fields 1 to 7, which is everything except the events. Append each event afterward as the
  * sub-message WIRE_WATCH_EVENTS. */
 void wire_watch_resp_encode_head(struct buf *out, const struct wire_watch_resp *r);
 /* Decodes a WatchResponse. Byte fields are slices into `in`, and the event array is allocated in
- * `a`. Errors are as in kv.h, plus ERR_NOMEM. */
+ * `a`. If `a` is NULL, the events are skipped. Errors are as in kv.h, plus ERR_NOMEM. */
 MUST_USE int wire_watch_resp_decode(struct slice in, struct arena *a, struct wire_watch_resp *out);
 
 #endif

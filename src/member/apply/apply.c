@@ -63,6 +63,7 @@ static int decode_body(struct apply *a)
     case WIRE_INTERNAL_DELETE_RANGE: return wire_delete_req_decode(a->req.body, &a->del);
     case WIRE_INTERNAL_TXN: return wire_txn_req_decode(a->req.body, &a->arena, &a->txn);
     case WIRE_INTERNAL_COMPACTION: return wire_compaction_req_decode(a->req.body, &a->compaction);
+    case WIRE_INTERNAL_STANDBY: return wire_standby_decode(a->req.body, &a->standby);
     default: return 0; /* other requests are decoded by their handlers */
     }
 }
@@ -119,7 +120,8 @@ int apply_begin(struct apply *a, struct slice data, uint64_t *out_id)
 
 static bool is_store_request(uint32_t which)
 {
-    return which >= WIRE_INTERNAL_RANGE && which <= WIRE_INTERNAL_LEASE_REVOKE;
+    return (which >= WIRE_INTERNAL_RANGE && which <= WIRE_INTERNAL_LEASE_REVOKE) ||
+           which == WIRE_INTERNAL_STANDBY;
 }
 
 static uint64_t request_cost(const struct apply *a)
@@ -129,6 +131,7 @@ static uint64_t request_cost(const struct apply *a)
     case WIRE_INTERNAL_PUT: return apply_put_cost(&a->put);
     case WIRE_INTERNAL_TXN: return apply_txn_cost(&a->txn);
     case WIRE_INTERNAL_LEASE_GRANT: return APPLY_GRANT_COST;
+    case WIRE_INTERNAL_STANDBY: return a->standby.events.len;
     default: return 0;
     }
 }
@@ -175,13 +178,19 @@ int apply_prefetch(struct apply *a, bool has_waiter, struct mvcc_values *v)
 
 /* ---- running ---- */
 
-static int run_compaction(struct apply *a, struct apply_result *out)
+static int run_compaction(struct apply *a, int64_t revision, struct apply_result *out)
 {
-    ensure(a->req.which == WIRE_INTERNAL_COMPACTION);
-    int err = mvcc_compact(a->o.store, a->compaction.revision);
-    out->compact_rev = a->compaction.revision;
+    int err = mvcc_compact(a->o.store, revision);
+    out->compact_rev = revision;
     out->is_compaction = err == 0;
     return err;
+}
+
+static int run_standby(struct apply *a, uint64_t now_ms, struct apply_result *out)
+{
+    const struct wire_standby *r = &a->standby;
+    return r->revision == 0 ? run_compaction(a, r->compact_revision, out)
+                            : mvcc_apply_revision(a->o.store, r->revision, r->events, now_ms);
 }
 
 static int run_store(struct apply *a, struct mvcc_values *v, const struct apply_context *ctx,
@@ -195,7 +204,8 @@ static int run_store(struct apply *a, struct mvcc_values *v, const struct apply_
     case WIRE_INTERNAL_PUT: return mvcc_apply_put(a->o.store, &a->put, v, body);
     case WIRE_INTERNAL_DELETE_RANGE: return mvcc_apply_delete(a->o.store, &a->del, v, body);
     case WIRE_INTERNAL_TXN: return mvcc_apply_txn(a->o.store, &a->txn, v, body, &out->rev);
-    case WIRE_INTERNAL_COMPACTION: return run_compaction(a, out);
+    case WIRE_INTERNAL_COMPACTION: return run_compaction(a, a->compaction.revision, out);
+    case WIRE_INTERNAL_STANDBY: return run_standby(a, ctx->now_ms, out);
     case WIRE_INTERNAL_LEASE_GRANT:
     case WIRE_INTERNAL_LEASE_REVOKE:
     case WIRE_INTERNAL_LEASE_CHECKPOINT: return apply_lease_request(a, ctx->now_ms, body);

@@ -192,6 +192,7 @@ int apply_authorize_entry(struct apply *a)
     case WIRE_INTERNAL_PUT: return authorize_put(a, &identity, &a->put);
     case WIRE_INTERNAL_DELETE_RANGE: return authorize_delete(a, &identity, &a->del);
     case WIRE_INTERNAL_TXN: return apply_authorize_txn(a, &identity, &a->txn);
+    case WIRE_INTERNAL_STANDBY: return 0; /* no client can propose it */
     default: return authorize_other(a, &identity, a->req.which, a->req.body);
     }
 }

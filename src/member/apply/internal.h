@@ -27,6 +27,7 @@ struct apply {
         struct wire_delete_req del;
         struct wire_compaction_req compaction;
         struct wire_txn_req txn;
+        struct wire_standby standby;
     };
     struct schema_alarm *alarms; /* unique by (member, type), in order of activation */
     size_t alarm_count;

@@ -65,11 +65,14 @@ void core_soft_state(struct core *c, const struct replica_ready *ready)
 void core_term_started(struct core *c)
 {
     ensure(!state_machine_is_frozen(c->machine));
-    if (replica_is_leader(c->replica)) {
+    if (!replica_is_leader(c->replica)) {
+        return;
+    }
+    if (!c->config.is_standby) {
         lessor_promote(state_machine_lessor(c->machine), c->now_ms,
                        2 * replica_election_timeout_ms(c->replica));
-        core_versions_check_soon(c);
     }
+    core_versions_check_soon(c);
 }
 
 static void publication_done(struct core *c, uint32_t which, int err)

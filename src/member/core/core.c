@@ -174,6 +174,9 @@ static void on_request(struct core *c, struct core_request *r)
     if (err == 0 && c->config.is_read_only && core_request_is_write(r)) {
         err = ERR_RPC_READ_ONLY;
     }
+    if (err == 0 && c->config.is_standby) {
+        err = core_standby_check(r);
+    }
     if (err != 0) {
         core_reply(c, r, err);
         return;

@@ -69,6 +69,9 @@ struct core_config {
     bool has_persisted_checkpoints;
     bool discards_v2_data; /* discard v2 data instead of stopping (driver/v2_check.h) */
     bool is_read_only;     /* reject writes with ERR_RPC_READ_ONLY */
+    /* Only WIRE_INTERNAL_STANDBY changes keys, leases and users, and leases do not expire
+     * (docs/internals/standby.md). */
+    bool is_standby;
 };
 
 /* The state recovered from the data directory (driver/boot.h). */

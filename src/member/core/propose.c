@@ -60,7 +60,7 @@ static int admit(const struct core *c, const struct core_proposal *p, size_t ent
     if (err != 0) {
         return err;
     }
-    if (entry_bytes > c->config.request_bytes_max) {
+    if (entry_bytes > c->config.request_bytes_max && p->which != WIRE_INTERNAL_STANDBY) {
         return ERR_RPC_REQUEST_TOO_LARGE;
     }
     if (state_machine_committed(c->machine) >

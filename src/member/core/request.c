@@ -78,3 +78,17 @@ bool core_request_is_write(struct core_request *r)
     }
     return true;
 }
+
+int core_standby_check(struct core_request *r)
+{
+    if (r->kind == CORE_RANGE || r->kind == CORE_TXN_READ) {
+        const struct core_read *read = core_read_of(r);
+        return read->is_serializable || read->caller == NULL ? 0 : ERR_RPC_STANDBY_READ;
+    }
+    uint32_t which = r->kind == CORE_PROPOSE ? core_proposal_of(r)->which : 0;
+    bool is_maintenance = r->kind == CORE_DEFRAG || r->kind == CORE_SET_QUOTA ||
+                          r->kind == CORE_RAISE_COMPAT_VERSION || which == WIRE_INTERNAL_ALARM;
+    return is_maintenance || which == WIRE_INTERNAL_STANDBY || !core_request_is_write(r)
+               ? 0
+               : ERR_RPC_STANDBY_WRITE;
+}

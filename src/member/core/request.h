@@ -10,7 +10,7 @@
  * Everything that it points to must stay valid for that time, unless the field is marked "copied".
  * Any request can fail with ERR_RPC_TOO_MANY_REQUESTS, ERR_RPC_STOPPED or ERR_RPC_CONTEXT_CANCELED.
  * On a fenced member, all but CORE_VIEW fail with ERR_RPC_DATA_FILES_LOST. On a read-only member,
- * writes fail with ERR_RPC_READ_ONLY.
+ * writes fail with ERR_RPC_READ_ONLY. For a standby, see core_standby_check.
  *
  * Thread: main.
  */
@@ -227,6 +227,9 @@ void core_request_init(struct core_request *r, enum core_kind kind);
 /* Returns true if `r` would change keys, leases, users, members or the member itself. Some
  * proposals only read; etcd sends them through Raft to order them after all writes. */
 bool core_request_is_write(struct core_request *r);
+/* Returns 0 if a standby accepts `r`. Otherwise returns ERR_RPC_STANDBY_WRITE, or
+ * ERR_RPC_STANDBY_READ for a client's linearizable read of keys, which could be stale. */
+MUST_USE int core_standby_check(struct core_request *r);
 
 /* ---- downcasts; each asserts the kind ---- */
 

@@ -438,6 +438,7 @@ static int make_core(struct boot *b)
         .prioritize_revokes = dc->prioritize_revokes,
         .has_persisted_checkpoints = dc->lease_checkpoints_persist,
         .is_read_only = dc->is_read_only,
+        .is_standby = dc->is_standby,
         .discards_v2_data = dc->discards_v2_data,
     };
     struct raft_boot rb = {

@@ -109,7 +109,8 @@ struct driver_config {
     bool lease_checkpoints;  /* gates LeaseCheckpoint, LeaseCheckpointPersist */
     bool lease_checkpoints_persist;
     uint32_t lease_checkpoint_ms; /* 0: LEASE_CHECKPOINT_MS */
-    bool is_read_only;            /* see core_config */
+    bool is_read_only;            /* see core_config, also for the next field */
+    bool is_standby;
 
     void (*on_ready)(void *arg); /* the member may serve; not called once a stop has begun */
     /* Required, like on_ready and on_stopped. Called at most once. The member must then be

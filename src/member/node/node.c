@@ -415,6 +415,7 @@ static int open_backup(struct node *n, struct buf *error)
         .retention = c->backup_retention,
         .data_dir = c->driver.data_dir,
         .encrypt_to = c->backup_encrypt_to,
+        .upstream = c->backup_upstream,
         .auth_key_files = c->backup_auth_key_files,
         .tls = c->peer_dial_tls,
         .pool = n->pool,

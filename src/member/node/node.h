@@ -47,6 +47,7 @@ enum { NODE_URLS_MAX = 16 };
 struct node;
 struct autopilot_change;
 struct backup_agent;
+struct backup_upstream;
 
 enum node_stage {
     NODE_OPEN,
@@ -146,6 +147,7 @@ struct node_config {
     const char *backup_auth_key_files; /* comma-separated; NULL or "": no authentication */
     /* certificate files, comma-separated; NULL or "": no encryption */
     const char *backup_encrypt_to;
+    const struct backup_upstream *backup_upstream; /* NULL unless the member is a standby */
     const struct node_host *host;
     const struct node_events *events;
     void *arg;

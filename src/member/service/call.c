@@ -283,6 +283,13 @@ void service_reject_at_version(enum compat_version compat_version, struct grpc_c
 void service_reject(struct grpc_call *call, int err)
 {
     const struct service *s = grpc_call_service(call);
+    if (err == ERR_RPC_STANDBY_WRITE) {
+        struct buf text = BUF_INIT;
+        buf_printf(&text, "%s, %s", err_text(err), s->o.standby_source);
+        grpc_call_fail(call, err, buf_cstr(&text));
+        buf_deinit(&text);
+        return;
+    }
     service_reject_at_version(core_compat_version(s->core), call, err);
 }
 

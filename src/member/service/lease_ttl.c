@@ -72,7 +72,8 @@ void lease_ttl_lookup(struct service *s, const struct lease_query *q, int not_pr
 {
     struct lease_info info;
     int err = core_lease_info(s->core, q->id, env_mono_ms(driver_env(s->driver)), &info);
-    if (err == 0 && not_primary_err != 0 && !core_is_primary_lessor(s->core)) {
+    bool is_standby = s->o.standby_source != NULL; /* its leases keep their full TTL */
+    if (err == 0 && not_primary_err != 0 && !is_standby && !core_is_primary_lessor(s->core)) {
         err = not_primary_err;
     }
     const struct service_lease response = {.ttl_s = info.expires_in_s,

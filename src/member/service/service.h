@@ -74,6 +74,7 @@ struct service_options {
     bool stops_on_defrag;       /* Health reports NOT_SERVING during defragmentation */
     enum service_compaction compaction;
     int64_t compaction_retention; /* positive */
+    const char *standby_source;   /* named when a standby rejects a write; otherwise NULL */
     bool client_cert_auth;        /* --client-cert-auth: the common name is the user */
     unsigned bcrypt_cost;         /* --bcrypt-cost; 0 selects the default */
     /* Appends a cairnpb.BackupStatusResponse (api/backup.proto). Returns false, or is NULL, if

@@ -18,6 +18,8 @@
 
 enum { CONFIG_IP_MAX = 46 };
 
+struct standby;
+
 struct server_config {
     struct node_config member; /* the server sets its events, arg and bounds */
     uint64_t slow_request_ns;  /* slower unary calls are logged */
@@ -29,7 +31,8 @@ struct server_config {
     struct tracing_config tracing;
     /* the validated list; owned by the flags, which outlive the server */
     const char *feature_gates;
-    struct server_tls *tls; /* watched for renewed certificates; NULL: no TLS */
+    struct server_tls *tls;  /* watched for renewed certificates; NULL: no TLS */
+    struct standby *standby; /* started and stopped with the member; NULL: it is no standby */
     /* called when the member serves clients, with the arg of server_create */
     void (*on_ready)(void *arg);
 };

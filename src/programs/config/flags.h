@@ -49,6 +49,7 @@ enum flag_group {
     FLAG_GROUP_COMMAND,
     /* The groups of Cairn's own settings. */
     FLAG_GROUP_JOIN,
+    FLAG_GROUP_STANDBY,
     FLAG_GROUP_BACKUP,
     FLAG_GROUP_RESTORE,
     FLAG_GROUP_REPAIR,

@@ -18,6 +18,7 @@ static const char *const group_titles[FLAG_GROUP_COUNT] = {
     [FLAG_GROUP_BEHAVIOUR] = "Behavior",
     [FLAG_GROUP_COMMAND] = "Command line only",
     [FLAG_GROUP_JOIN] = "Automatic membership (Cairn only)",
+    [FLAG_GROUP_STANDBY] = "Standby (Cairn only)",
     [FLAG_GROUP_BACKUP] = "Backup (Cairn only)",
     [FLAG_GROUP_RESTORE] = "Restore (Cairn only)",
     [FLAG_GROUP_REPAIR] = "Corruption repair (Cairn only)",

@@ -9,7 +9,7 @@
 #include "os/os.h"
 #include "server/run.h"
 
-static void on_status(void *arg, const char *text)
+void server_startup_status(void *arg, const char *text)
 {
     struct buf state = BUF_INIT;
     (void)arg;
@@ -96,7 +96,7 @@ int server_auto_restore(struct server_run *r)
         .key_file = flag_text(f, FLAG_ID_RESTORE_KEY_FILE),
         .abandon = flag_uint(f, FLAG_ID_RESTORE_ABANDON),
         .start_revision = flag_int(f, FLAG_ID_RESTORE_START_REVISION),
-        .on_status = on_status,
+        .on_status = server_startup_status,
     };
     if (!auto_restore_is_needed(&o.staging, o.config->has_join)) {
         return 0;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Collects the active conditions (health/conditions.def) that only the process knows: TLS files,
- * memory and the audit log. It runs on the main thread for every probe, so it only reads state.
+ * memory, the audit log and the standby. It runs on the main thread for every probe, so it only reads state.
  */
 #include "server/internal.h"
 #include "certificates/renewal.h"
@@ -34,6 +34,9 @@ void server_conditions(void *arg, struct condition_set *set)
     collect_tls(s, set);
     if (s->config.tls != NULL && s->config.tls->pki != NULL) {
         cert_renewal_conditions(s->config.tls->pki, set);
+    }
+    if (s->config.standby != NULL) {
+        standby_conditions(s->config.standby, set);
     }
     condition_raise_if(set, CONDITION_CLIENTS_PASS_AS_PEERS,
                        s->config.tls != NULL && s->config.tls->clients_pass_as_peers);

@@ -14,6 +14,7 @@
 #include "server/server.h"
 #include "server/status_notify.h"
 #include "certificates/server_tls.h"
+#include "standby/standby.h"
 #include "tracing/tracer.h"
 
 enum {

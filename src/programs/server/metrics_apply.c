@@ -18,6 +18,7 @@ static const struct {
     {WIRE_INTERNAL_LEASE_REVOKE, "LeaseRevoke"},
     {WIRE_INTERNAL_LEASE_CHECKPOINT, "LeaseCheckpoint"},
     {WIRE_INTERNAL_COMPACTION, "Compaction"},
+    {WIRE_INTERNAL_STANDBY, "Standby"},
     {WIRE_INTERNAL_RANGE, "Range"},
     {WIRE_INTERNAL_ALARM, "Alarm"},
     {WIRE_INTERNAL_AUTHENTICATE, "Authenticate"},

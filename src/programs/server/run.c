@@ -15,6 +15,7 @@
 #include "server/join.h"
 #include "certificates/renewal.h"
 #include "server/discovery_v3.h"
+#include "standby/standby.h"
 #include "wal/wal.h"
 
 enum { FD_LIMIT_MIN = 150, DISK_FULL_RETRY_MS = 2000 };
@@ -292,6 +293,12 @@ static int discover_v3(struct server_run *r)
                                                                   : discovery_failed(r);
 }
 
+static int open_standby(struct server_run *r)
+{
+    return server_standby_open(r) == 0 ? SERVER_RUN_CONTINUE
+                                       : bootstrap_failed(r, buf_cstr(&r->error));
+}
+
 /* Restores a member without data from its backup, if there is one. */
 static int auto_restore(struct server_run *r)
 {
@@ -392,6 +399,7 @@ static const struct {
     {"cluster", check_cluster},
     {"memory", lock_memory},
     {"renewal", start_renewal},
+    {"standby", open_standby},
     {"v3 discovery", discover_v3},
     {"automatic restore", auto_restore},
     {"members", join_cluster},
@@ -405,6 +413,7 @@ int server_run(struct server_run *r)
         int rc = steps[i].run(r);
         if (rc != SERVER_RUN_CONTINUE) {
             stop_renewal(r);
+            standby_close(r->config.server.standby);
             return rc;
         }
     }
@@ -412,6 +421,7 @@ int server_run(struct server_run *r)
     os_loop_run(r->env);
     server_destroy(r->server);
     r->server = NULL;
+    standby_close(r->config.server.standby);
     config_log_closing(&r->config, "closed etcd server");
     return r->rc;
 }
@@ -432,5 +442,6 @@ void server_run_deinit(struct server_run *r)
     free_join_result(r);
     config_deinit(&r->config);
     server_tls_close(&r->tls);
+    client_tls_close(&r->standby_tls);
     buf_deinit(&r->error);
 }

@@ -15,6 +15,7 @@
 #define SERVER_RUN_H
 
 #include "membership/join.h"
+#include "client/dial_tls.h"
 #include "config/config.h"
 #include "server/server.h"
 #include "certificates/server_tls.h"
@@ -44,6 +45,7 @@ struct server_run {
     /* Private. */
     struct buf error;
     struct join_result joined;
+    struct client_tls standby_tls;
     int rc;
 };
 
@@ -62,6 +64,12 @@ void server_run_stop(struct server_run *r);
  * member has data, only removes what an earlier restore left. On an error, r->error explains what
  * to do. */
 MUST_USE int server_auto_restore(struct server_run *r);
+
+/* For --standby-of, or the data directory of a standby: seeds the directory if it is empty, and sets
+ * config.server.standby. On an error, r->error explains what to do. */
+MUST_USE int server_standby_open(struct server_run *r);
+/* Tells systemd what a long startup step is doing, and extends its start timeout. */
+void server_startup_status(void *arg, const char *text);
 
 /* Calls `open` and returns its result. If the database is corrupt or has a resync marker, replaces
  * it with another member's, at most once, and then calls `open` again if it had failed. No resync

@@ -37,6 +37,9 @@ static void on_serving(void *arg)
     struct server *s = arg;
     server_notify_init();
     status_notify_start_watchdog(&s->status);
+    if (s->config.standby != NULL) {
+        standby_start(s->config.standby, s->member);
+    }
     s->config.on_ready(s->arg);
 }
 
@@ -58,15 +61,25 @@ static void on_tracing_stopped(void *arg)
     server_memory_stop(&s->memory, on_memory_stopped, s);
 }
 
+static void on_standby_drained(void *arg)
+{
+    struct server *s = arg;
+    if (s->tracing != NULL) {
+        span_exporter_stop(tracer_exporter(s->tracing), on_tracing_stopped, s);
+    } else {
+        on_tracing_stopped(s);
+    }
+}
+
 static void on_ended(void *arg)
 {
     struct server *s = arg;
     server_verifier_stop(&s->verifier);
     status_notify_stop(&s->status);
-    if (s->tracing != NULL) {
-        span_exporter_stop(tracer_exporter(s->tracing), on_tracing_stopped, s);
+    if (s->config.standby != NULL) {
+        standby_drain(s->config.standby, on_standby_drained, s);
     } else {
-        on_tracing_stopped(s);
+        on_standby_drained(s);
     }
 }
 
@@ -238,6 +251,9 @@ int server_create(const struct server_config *config, void (*on_end)(void *arg, 
 
 void server_stop(struct server *s)
 {
+    if (s->config.standby != NULL) {
+        standby_stop(s->config.standby);
+    }
     node_stop(s->member);
 }
 

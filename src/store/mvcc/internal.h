@@ -15,6 +15,7 @@
 #ifndef MVCC_INTERNAL_H
 #define MVCC_INTERNAL_H
 
+#include "base/map.h"
 #include "mvcc/removal_queue.h"
 #include "mvcc/hash.h"
 #include "mvcc/keyindex.h"
@@ -51,12 +52,15 @@ struct write_steps {
     bool is_suspended;  /* between two steps */
     bool is_in_delete;  /* a range delete resumes at `key` */
     uint32_t keys_left; /* keys that this step may still delete */
-    size_t op;          /* index of the Txn operation or lease key to resume at */
+    size_t op;          /* the Txn operation, lease key or event offset to resume at */
     struct buf key;
     int delete_err;          /* result of the current delete: 0 or ERR_RPC_RESPONSE_TOO_LARGE */
     bool is_too_large;       /* the Txn's response exceeded the limit */
     uint64_t ops_at_suspend; /* operation count when the write was suspended */
     int64_t last_rev;        /* revision of the last multi-step write */
+    /* For copy_revision.c. */
+    bool is_checked;        /* the first pass is complete */
+    struct map last_events; /* hash of a key -> 1 + offset of its last checked event */
 };
 
 struct mvcc_store {
@@ -128,6 +132,11 @@ void write_end(struct mvcc_store *s);
 MUST_USE int write_suspend(struct mvcc_store *s);
 /* Starts the next step of a suspended write. */
 void write_resume(struct mvcc_store *s);
+/* Adds a put to the write. `pos` comes from keyindex_find. */
+void write_put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice key,
+                   struct slice value, int64_t lease);
+/* Adds the tombstone of the live key at `pos` to the write. */
+void write_delete_one(struct mvcc_store *s, struct keyindex_pos *pos);
 /* Checks that the put's lease exists, and its key too if ignore_value or ignore_lease is set. */
 MUST_USE int write_put_check(const struct mvcc_store *s, const struct wire_put_req *req);
 /* The same inside a Txn, where the order of the checks depends on the compatibility version. */

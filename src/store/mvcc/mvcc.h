@@ -268,6 +268,21 @@ uint64_t mvcc_delete_response_bytes(const struct mvcc_store *s, const struct wir
  * ERR_RPC_LEASE_NOT_FOUND, or ERR_AGAIN like mvcc_apply_delete. */
 MUST_USE int mvcc_apply_lease_revoke(struct mvcc_store *s, int64_t lease_id);
 
+/* The TTL of a lease that a standby knows only from a put. A long one is the safe error, because a
+ * short one would release a lock early after a restore. */
+enum { MVCC_PLACEHOLDER_TTL_S = 3601 };
+/* Writes `revision` of another cluster, for a standby. A put with an unknown lease creates it with
+ * MVCC_PLACEHOLDER_TTL_S.
+ *
+ * events  all events of the revision, each encoded as the field WIRE_WATCH_EVENTS.
+ * now_ms  monotonic.
+ *
+ * Returns ERR_AGAIN like mvcc_apply_delete. These errors change nothing:
+ * - ERR_RPC_REVISION_NOT_NEXT: `revision` is not mvcc_rev + 1, or has no event.
+ * - ERR_RPC_HISTORY_DIFFERS: an event is malformed, or cannot follow its key's state. */
+MUST_USE int mvcc_apply_revision(struct mvcc_store *s, int64_t revision, struct slice events,
+                                 uint64_t now_ms);
+
 /* ---- range plans ---- */
 
 /* Blocks physical compaction above `rev`, so that the state at `rev` stays readable. */

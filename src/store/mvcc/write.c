@@ -144,8 +144,8 @@ static void lease_move(struct mvcc_store *s, struct slice key, int64_t from, int
     }
 }
 
-static void put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice key,
-                    struct slice value, int64_t lease)
+void write_put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice key,
+                   struct slice value, int64_t lease)
 {
     ensure(s->txn_main == s->current_rev + 1);
     const struct keyview *old = is_live(pos) ? &pos->view : NULL;
@@ -169,7 +169,7 @@ static void put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice
     change_end(s, &event);
 }
 
-static void delete_one(struct mvcc_store *s, struct keyindex_pos *pos)
+void write_delete_one(struct mvcc_store *s, struct keyindex_pos *pos)
 {
     ensure(s->txn_main == s->current_rev + 1);
     keyindex_to_history(&s->index, pos);
@@ -303,7 +303,7 @@ int write_put(struct mvcc_store *s, const struct wire_put_req *req, const struct
             return err;
         }
     }
-    put_one(s, &pos, req->key, value, lease);
+    write_put_one(s, &pos, req->key, value, lease);
     s->counts.puts++;
     s->counts.ranges += req->prev_kv || req->ignore_value || req->ignore_lease;
     s->counts.put_bytes += req->key.len + value.len;
@@ -449,7 +449,7 @@ static int tombstone_one(struct mvcc_store *s, struct keyindex_pos *pos, void *a
         return ERR_AGAIN;
     }
     w->keys_left -= w->is_active;
-    delete_one(s, pos);
+    write_delete_one(s, pos);
     return 0;
 }
 

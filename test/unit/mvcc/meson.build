@@ -4,7 +4,7 @@ mvcc_test_sources = files('index_model.c', 'store_model.c', 'txn_parse.c',
 mvcc_test_lib = static_library('mvcc_test', mvcc_test_sources,
   include_directories: [inc, include_directories('../..')], dependencies: [mvcc_dep])
 foreach name : ['keyindex', 'keytree', 'store', 'range_plan', 'hash', 'txn_check', 'txn', 'compact', 'removal_queue',
-    'packed', 'revset', 'watch', 'prefix_stats']
+    'packed', 'revset', 'watch', 'prefix_stats', 'copy_revision']
   test('mvcc_' + name, executable('mvcc_' + name + '_test', name + '_test.c',
     objects: mvcc_test_lib.extract_all_objects(recursive: false),
     include_directories: include_directories('../..'),

@@ -56,18 +56,28 @@ static struct bolt_corruption corruption(void *arg)
     return core_db_corruption(core_of(arg));
 }
 
+/* A `revision` of 0 means that a standby could not confirm its state with its source. */
+static void barrier_end(void *agent, int64_t revision, uint64_t end_ms)
+{
+    struct backup_agent *b = agent;
+    struct core *core = core_of(b);
+    const struct backup_applied_state at = {
+        revision, core_applied_index(core),
+        backup_auth_version(core_auth_revision(core), core_auth_is_enabled(core)), end_ms};
+    void (*done)(void *user, int err, const struct backup_applied_state *at) = b->on_barrier;
+    b->on_barrier = NULL;
+    done(b->barrier_user, b->barrier.req.err, &at);
+}
+
 static void on_reply(struct core_request *r)
 {
     struct backup_agent *b = r->user;
-    struct core_status st;
-    struct core *core = core_of(b);
-    core_status(core, &st);
-    const struct backup_applied_state at = {
-        st.rev, st.applied,
-        backup_auth_version(core_auth_revision(core), core_auth_is_enabled(core))};
-    void (*done)(void *user, int err, const struct backup_applied_state *at) = b->on_barrier;
-    b->on_barrier = NULL;
-    done(b->barrier_user, r->err, &at);
+    const struct backup_upstream *upstream = b->options.upstream;
+    if (r->err == 0 && upstream != NULL) {
+        upstream->read(upstream->arg, barrier_end, b);
+    } else {
+        barrier_end(b, core_rev(core_of(b)), env_mono_ms(driver_env(b->options.driver)));
+    }
 }
 
 static bool barrier(void *arg,

@@ -24,6 +24,21 @@
 #include "objstore/objstore.h"
 #include "service/service.h"
 
+/* Ends backup_upstream.read. `revision` is the source's, which the standby now has, or 0 if that
+ * could not be shown. `end_ms` is the monotonic time of the source's response. */
+typedef void (*backup_upstream_fn)(void *user, int64_t revision, uint64_t end_ms);
+
+/* The source of a standby. Its own state says nothing about what the source had at a time. */
+struct backup_upstream {
+    /* Starts a linearizable read on the source, and calls `done` once, possibly before returning.
+     * Never called while another read is in flight. */
+    void (*read)(void *arg, backup_upstream_fn done, void *user);
+    /* Returns why the standby does not follow the source, or NULL if it does. The text is borrowed
+     * until the event loop runs again. */
+    const char *(*problem)(void *arg);
+    void *arg;
+};
+
 struct backup_agent_options {
     struct driver *driver;
     struct objstore_options to; /* the repository; url NULL or "": no backup */
@@ -40,6 +55,7 @@ struct backup_agent_options {
     struct net_conn_pool *pool;        /* NULL: connections are not reused */
     const struct service_peers *peers; /* for the quorum hash requests; NULL: there are no peers */
     uint64_t request_timeout_ms;       /* of those requests */
+    const struct backup_upstream *upstream; /* NULL unless the member is a standby */
     /* A verification is due. Call backup_agent_verified afterwards. `timeline` is the timeline's
      * directory, a slash, and its ID in hex. May be NULL. */
     void (*on_verifiable)(void *arg, const char *timeline);

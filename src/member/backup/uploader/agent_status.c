@@ -58,6 +58,15 @@ static void add_key_mismatch(const struct backup_agent *b, struct backup_report 
     }
 }
 
+static void add_standby_problems(const struct backup_upstream *upstream, struct backup_report *r)
+{
+    if (upstream != NULL) {
+        const char *problem = upstream->problem(upstream->arg);
+        add_if(r, BACKUP_PROBLEM_NOT_FOLLOWING, problem != NULL ? problem : "");
+        backup_report_add(r, BACKUP_PROBLEM_SEEDED_STATE, SLICE_NULL);
+    }
+}
+
 static void own_report(const struct backup_agent *b, struct backup_report *r)
 {
     const struct core *core = driver_core(b->options.driver);
@@ -93,6 +102,7 @@ static void own_report(const struct backup_agent *b, struct backup_report *r)
         backup_report_add(r, BACKUP_PROBLEM_NO_CONDITIONS, SLICE_NULL);
     }
     add_key_mismatch(b, r);
+    add_standby_problems(b->options.upstream, r);
     if (core_is_disputed(core) || b->observer.is_distrust_pending ||
         (core_is_diverged(core) && !b->election.had_wrong_data) ||
         (b->quorum_check.is_outvoted && !core_is_diverged(core))) {

@@ -268,6 +268,8 @@ struct backup_uploader {
     uint64_t applied_index; /* Raft index after read_done */
     uint64_t current_ms;    /* start of that read: the member has every earlier write */
     uint64_t read_done_ms;  /* its end */
+    /* A standby's read succeeded only locally. current_ms is then that of an earlier read. */
+    bool is_unconfirmed;
 
     /* Failures. */
     uint64_t retry_ms; /* earliest time of the next request */

@@ -336,6 +336,8 @@ static void times_prepare(struct backup_uploader *s, struct backup_segment_write
                    ? m->header.marks[m->header.mark_count - 1].time_s
                    : uploader_repo_time_at_s(
                          s, u64_min(s->job_start_ms, s->current_ms + UPLOADER_CURRENT_MS));
+    /* A standby that has restarted without its source knows no later time than its last one. */
+    m->now_s = s->is_unconfirmed && m->now_s < s->point_s ? s->point_s : m->now_s;
     /* Two segments without records would have the same name within one second. */
     if (m->newest == s->rev && m->now_s <= s->point_s &&
         m->now_s >= s->point_s - BACKUP_TIME_PRECISION_S) {
@@ -382,7 +384,8 @@ static bool segment_start(struct backup_uploader *s)
     ensure(s->has_log && m->view == NULL);
     int64_t newest;
     struct backend_view *view = uploader_acquire_view(s, &newest);
-    bool has_changes = newest > s->rev || backend_view_index(view) > s->head.raft_index;
+    bool has_changes =
+        newest > s->rev || (backend_view_index(view) > s->head.raft_index && !s->is_unconfirmed);
     if (mvcc_history_rev(s->mvcc) > s->rev) { /* R1: checked after the view is acquired */
         backend_view_release(view);
         gap_record(s);

@@ -22,7 +22,8 @@
  *   file first. A compaction is delayed by at most one tick while the repository responds, and by
  *   UPLOADER_HOLD_MS when it does not.
  * - R3: All stored times use the repository's clock, which is read before anything is written. A
- *   time is stored only if a linearizable read has shown that the member was current then.
+ *   time is stored only if a linearizable read has shown that the member was current then. A
+ *   standby reads from its source. Without it, a standby only uploads the revisions that it has.
  * - R4: A base backup that does not fit never takes space from the change log. Its pieces are
  *   deleted at once.
  * - R5: The timeline's origin object is read before every upload. A repository that was swapped,
@@ -53,9 +54,10 @@
 
 /* The applied state of a member after a linearizable read. */
 struct backup_applied_state {
-    int64_t revision;
+    int64_t revision; /* on a standby: the source's, or 0 if the standby does not have that */
     uint64_t raft_index;
     uint64_t auth_version; /* backup_auth_version */
+    uint64_t end_ms;       /* monotonic; when `revision` was read */
 };
 
 /* The uploader's access to its member. */

@@ -42,7 +42,7 @@ bool uploader_base_is_due(const struct backup_uploader *s)
         uploader_repo_time_s(s) - s->base_s >=
             (s->options.base_max_age_s != 0 ? s->options.base_max_age_s : UPLOADER_BASE_AGE_S);
     return is_wanted && uploader_now_ms(s) >= s->next_base_ms && s->read_done > 0 &&
-           uploader_is_current(s); /* R3 */
+           uploader_is_current(s) && !s->is_unconfirmed; /* R3 */
 }
 
 /* ---- the temporary copy ---- */

@@ -70,25 +70,32 @@ void uploader_clock_read(struct backup_uploader *s)
 
 /* ---- linearizable reads ---- */
 
+static void sample_add(struct backup_uploader *s, const struct backup_applied_state *at)
+{
+    struct backup_mark_history *h = &s->marks;
+    if (h->count > 0 && at->revision < h->samples[h->count - 1].revision) {
+        backup_marks_deinit(h); /* the member's database was replaced */
+    }
+    if (at->end_ms - s->read_start_ms <= READ_MS_MAX) {
+        backup_marks_add(h, (struct backup_sample){at->end_ms, at->revision, at->auth_version,
+                                                   at->raft_index, s->read_start_ms});
+    }
+}
+
 static void on_read(void *user, int err, const struct backup_applied_state *at)
 {
     struct backup_uploader *s = user;
     ensure(s->is_read_in_flight && s->read_done < s->reads_started && !s->is_stopped);
-    struct backup_mark_history *h = &s->marks;
-    uint64_t now = uploader_now_ms(s);
     s->is_read_in_flight = false;
     if (err == 0) {
         s->read_done = s->reads_started;
         s->applied_index = at->raft_index;
+        s->read_done_ms = uploader_now_ms(s);
+        s->is_unconfirmed = at->revision == 0;
+    }
+    if (err == 0 && !s->is_unconfirmed) {
         s->current_ms = s->read_start_ms;
-        s->read_done_ms = now;
-    }
-    if (err == 0 && h->count > 0 && at->revision < h->samples[h->count - 1].revision) {
-        backup_marks_deinit(h); /* the member's database was replaced */
-    }
-    if (err == 0 && now - s->read_start_ms <= READ_MS_MAX) {
-        backup_marks_add(h, (struct backup_sample){now, at->revision, at->auth_version,
-                                                   at->raft_index, s->read_start_ms});
+        sample_add(s, at);
     }
     if (s->state == UPLOADER_AWAIT_READ || s->is_stopping) {
         uploader_step(s);

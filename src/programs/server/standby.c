@@ -1,0 +1,78 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Opens the standby (standby/standby.h) with this process's flags.
+ */
+#include "standby/standby.h"
+
+#include <string.h>
+
+#include "os/os.h"
+#include "server/run.h"
+
+static bool has_text(const struct flags *f, enum flag_id id)
+{
+    return flag_text(f, id)[0] != '\0';
+}
+
+/* A standby has one member, whose data comes only from its source and is in one directory. */
+static int flags_check(const struct server_run *r, struct buf *error)
+{
+    static const enum flag_id excluded[] = {FLAG_ID_JOIN,          FLAG_ID_RESTORE,
+                                            FLAG_ID_RESTORE_FROM,  FLAG_ID_WAL_DIR,
+                                            FLAG_ID_DISCOVERY_SRV, FLAG_ID_DISCOVERY_ENDPOINTS};
+    const struct flags *f = r->flags;
+    for (size_t i = 0; i < ARRAY_LEN(excluded); i++) {
+        if (has_text(f, excluded[i]) && flag_is_given(f, excluded[i])) {
+            buf_printf(error, "remove --%s, which does not apply to a standby",
+                       flag_spec(excluded[i])->name);
+            return ERR_INVALID;
+        }
+    }
+    size_t entries = 1;
+    for (const char *p = r->config.initial_cluster; *p != '\0'; p++) {
+        entries += *p == ',';
+    }
+    if (entries > r->config.advertise_peer_urls.count) {
+        buf_append_cstr(error, "a standby has one member. Remove --initial-cluster");
+    } else if (strchr(flag_text(f, FLAG_ID_STANDBY_OF), '@') != NULL) {
+        buf_append_cstr(error, "a URL contains credentials. Use --standby-user and "
+                               "CAIRN_STANDBY_PASSWORD");
+    } else if (has_text(f, FLAG_ID_STANDBY_USER) != has_text(f, FLAG_ID_STANDBY_PASSWORD)) {
+        buf_append_cstr(error, "set both --standby-user and CAIRN_STANDBY_PASSWORD, or neither");
+    }
+    return error->len == 0 ? 0 : ERR_INVALID;
+}
+
+int server_standby_open(struct server_run *r)
+{
+    const struct flags *f = r->flags;
+    struct server_config *sc = &r->config.server;
+    struct strv endpoints = {0};
+    struct buf reason = BUF_INIT;
+    bool has_source = has_text(f, FLAG_ID_STANDBY_OF);
+    if (has_source) {
+        flag_list(f, FLAG_ID_STANDBY_OF, &endpoints);
+    }
+    const struct standby_options o = {.wait = os_wait(r->env),
+                                      .endpoints = &endpoints,
+                                      .cert = flag_text(f, FLAG_ID_STANDBY_CERT),
+                                      .key = flag_text(f, FLAG_ID_STANDBY_KEY),
+                                      .ca = flag_text(f, FLAG_ID_STANDBY_CACERT),
+                                      .user = flag_text(f, FLAG_ID_STANDBY_USER),
+                                      .password = flag_text(f, FLAG_ID_STANDBY_PASSWORD),
+                                      .tls = &r->standby_tls,
+                                      .has_data = r->is_initialized,
+                                      .on_status = server_startup_status};
+    int err = has_source ? flags_check(r, &reason) : 0;
+    err = err != 0 ? err : standby_open(&o, &sc->member, &sc->standby, &reason);
+    if (err == 0 && !has_source && sc->standby != NULL) {
+        err = flags_check(r, &reason);
+    }
+    if (err != 0) {
+        buf_printf(&r->error, "cannot start the standby: %s", buf_cstr(&reason));
+    }
+    r->is_initialized = r->is_initialized || sc->standby != NULL;
+    strv_deinit(&endpoints);
+    buf_deinit(&reason);
+    return err;
+}

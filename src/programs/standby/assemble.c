@@ -1,0 +1,79 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "standby/assemble.h"
+
+#include "base/err.h"
+#include "base/hash.h"
+
+uint64_t assembler_digest(uint64_t digest, bool is_delete, const struct wire_kv *kv)
+{
+    const int64_t numbers[] = {(int64_t)kv->key.len, (int64_t)kv->value.len, kv->create_revision,
+                               kv->version, kv->lease};
+    digest = fnv1a64_update(digest ^ FNV1A64_EMPTY, numbers,
+                            is_delete ? sizeof(numbers[0]) : sizeof(numbers));
+    digest = fnv1a64_update(digest, kv->key.data, kv->key.len);
+    return is_delete ? digest : fnv1a64_update(digest, kv->value.data, kv->value.len);
+}
+
+static int64_t next_rev(const struct assembler *a)
+{
+    return a->complete_rev == 0 ? a->overlap_rev : a->complete_rev + 1;
+}
+
+static int revision_end(struct assembler *a)
+{
+    a->complete_rev = next_rev(a);
+    a->is_open = false;
+    int err = a->complete_rev == a->overlap_rev ? a->on_overlap(a->arg, a->digest)
+                                                : a->on_revision(a->arg, a->complete_rev, &a->body);
+    buf_clear(&a->body);
+    return err;
+}
+
+static int event_add(struct assembler *a, struct slice encoded)
+{
+    struct wire_event e;
+    if (wire_event_decode(encoded, &e) != 0 || !e.has_kv) {
+        return ERR_MALFORMED;
+    }
+    /* Only the overlap may be without events: revision 1, or one at which the source compacted. */
+    bool may_end = a->is_open || a->complete_rev == 0;
+    int err = may_end && e.kv.mod_revision > next_rev(a) ? revision_end(a) : 0;
+    if (err != 0 || e.kv.mod_revision != next_rev(a)) {
+        return err != 0 ? err : ERR_RPC_REVISION_NOT_NEXT;
+    }
+    a->is_open = true;
+    if (a->complete_rev == 0) {
+        a->digest = assembler_digest(a->digest, e.type == WIRE_EVENT_DELETE, &e.kv);
+        return 0;
+    }
+    if (a->body.len == 0) {
+        wire_standby_encode(&a->body, &(struct wire_standby){.revision = e.kv.mod_revision});
+    }
+    if (a->body.len + encoded.len > a->bytes_max) {
+        return ERR_TOO_LARGE;
+    }
+    wire_append_message(&a->body, WIRE_WATCH_EVENTS, encoded);
+    return 0;
+}
+
+int assembler_add(struct assembler *a, struct slice response, bool is_fragment)
+{
+    struct wire_scan s;
+    bool has_events = false;
+    int err = 0;
+    for (wire_scan_init(&s, response); err == 0 && wire_scan_next(&s);) {
+        if (s.field == WIRE_WATCH_EVENTS && s.type == WIRE_LEN) {
+            has_events = true;
+            err = event_add(a, s.bytes);
+        }
+    }
+    if (err != 0 || s.err != 0) {
+        return err != 0 ? err : ERR_MALFORMED;
+    }
+    return has_events && !is_fragment ? revision_end(a) : 0;
+}
+
+void assembler_deinit(struct assembler *a)
+{
+    buf_deinit(&a->body);
+}

@@ -1,0 +1,181 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The periodic calls to the source: for its revision, and for its compact revision.
+ *
+ * A quiet watch proves nothing. Only a linearizable read on the source, whose revision the standby
+ * then reaches, shows that it follows. The backup's time marks come from the same reads.
+ */
+#include "standby/internal.h"
+
+enum {
+    READ_INTERVAL_MS = 1500, /* longer than the backup's, whose reads then suffice */
+    READ_MS = 3000, /* for the response and the wait; the uploader counts as stalled after 4 s */
+    COMPACTION_INTERVAL_MS = 10000,
+};
+
+/* ---- the source's revision ---- */
+
+static void read_end(struct source_read *r, bool is_reached)
+{
+    struct standby *s = r->standby;
+    r->is_busy = false;
+    if (is_reached && r->start_ms > s->poll.current_ms) {
+        s->poll.current_ms = r->start_ms;
+        s->follow.failure[0] = '\0';
+    }
+    if (r->done != NULL) {
+        r->done(r->user, is_reached ? r->header.revision : 0, r->end_ms);
+    }
+}
+
+static void read_continue(struct source_read *r)
+{
+    struct standby *s = r->standby;
+    if (!r->is_busy || r->call != NULL) {
+        return;
+    }
+    if (s->follow.is_verified && standby_rev(s) >= r->header.revision) {
+        read_end(r, true);
+    } else if (s->follow.stage == FOLLOW_ENDED || env_mono_ms(s->env) - r->start_ms >= READ_MS) {
+        read_end(r, false);
+    }
+}
+
+static void on_read_response(void *arg, struct slice response)
+{
+    ((struct source_read *)arg)->header = source_header(response);
+}
+
+static void on_read_done(void *arg, const struct client_status *status)
+{
+    struct source_read *r = arg;
+    struct standby *s = r->standby;
+    r->call = NULL;
+    r->end_ms = env_mono_ms(s->env);
+    s->poll.failure[0] = '\0';
+    if (source_error(status) != 0) {
+        source_failure(s, status, s->poll.failure);
+        read_end(r, false);
+        return;
+    }
+    r->is_busy = false; /* source_check may call poll_end */
+    if (!source_check(s, &r->header, r->local_rev)) {
+        read_end(r, false);
+        return;
+    }
+    r->is_busy = true;
+    s->poll.source_rev = r->header.revision;
+    read_continue(r);
+}
+
+static void read_start(struct standby *s, struct source_read *r, backup_upstream_fn done,
+                       void *user)
+{
+    ensure(!r->is_busy);
+    s->poll.read_ms = env_mono_ms(s->env);
+    *r = (struct source_read){.standby = s,
+                              .is_busy = true,
+                              .local_rev = standby_rev(s),
+                              .start_ms = s->poll.read_ms,
+                              .done = done,
+                              .user = user};
+    r->call = source_range(s, 0,
+                           (struct client_call_options){.timeout_ms = READ_MS,
+                                                        .on_message = on_read_response,
+                                                        .on_done = on_read_done,
+                                                        .arg = r});
+}
+
+void poll_read_for_backup(void *standby, backup_upstream_fn done, void *user)
+{
+    struct standby *s = standby;
+    if (standby_is_running(s) && s->follow.stage != FOLLOW_ENDED) {
+        read_start(s, &s->poll.for_backup, done, user);
+    } else {
+        done(user, 0, 0);
+    }
+}
+
+void poll_applied(struct standby *s)
+{
+    read_continue(&s->poll.own);
+    read_continue(&s->poll.for_backup);
+}
+
+/* ---- the source's compact revision ---- */
+
+static void on_compaction_watch_done(void *arg, const struct client_status *status)
+{
+    (void)status;
+    ((struct standby *)arg)->poll.compaction_call = NULL;
+}
+
+static void on_compaction_watch_response(void *arg, struct slice response)
+{
+    struct standby *s = arg;
+    struct wire_watch_resp r;
+    if (wire_watch_resp_decode(response, NULL, &r) == 0 && r.canceled) {
+        s->poll.compact_rev = r.header.cluster_id == s->state.cluster_id ? r.compact_revision : 0;
+        client_call_cancel(s->poll.compaction_call);
+    }
+}
+
+static int64_t oldest_rev(const struct standby *s)
+{
+    return standby_compact_rev(s) > 1 ? standby_compact_rev(s) : 1;
+}
+
+static void on_compaction_response(void *arg, struct slice response)
+{
+    (void)arg;
+    (void)response;
+}
+
+/* No method returns the compact revision, but a watch from an earlier one is canceled with it. A
+ * watch that succeeded would make etcd read its whole history, so a Range tests for that first. */
+static void on_compaction_checked(void *arg, const struct client_status *status)
+{
+    struct standby *s = arg;
+    s->poll.compaction_call = NULL;
+    if (source_error(status) == ERR_RPC_COMPACTED && s->poll.checked_rev == oldest_rev(s)) {
+        s->poll.compaction_call =
+            source_watch(s, oldest_rev(s), WATCH_ONE_KEY,
+                         (struct client_call_options){.timeout_ms = STANDBY_CALL_MS,
+                                                      .on_message = on_compaction_watch_response,
+                                                      .on_done = on_compaction_watch_done,
+                                                      .arg = s});
+    }
+}
+
+void poll_tick(struct standby *s)
+{
+    struct poll *p = &s->poll;
+    uint64_t now = env_mono_ms(s->env);
+    poll_applied(s);
+    if (!p->own.is_busy && now - p->read_ms >= READ_INTERVAL_MS) {
+        read_start(s, &p->own, NULL, NULL);
+    }
+    if (p->compaction_call == NULL && now >= p->compaction_ms) {
+        p->compaction_ms = now + COMPACTION_INTERVAL_MS;
+        p->checked_rev = oldest_rev(s);
+        p->compaction_call =
+            source_range(s, p->checked_rev,
+                         (struct client_call_options){.timeout_ms = STANDBY_CALL_MS,
+                                                      .on_message = on_compaction_response,
+                                                      .on_done = on_compaction_checked,
+                                                      .arg = s});
+    }
+}
+
+void poll_end(struct standby *s)
+{
+    struct client_call *calls[] = {s->poll.own.call, s->poll.for_backup.call,
+                                   s->poll.compaction_call};
+    ensure(s->follow.stage == FOLLOW_ENDED);
+    for (size_t i = 0; i < ARRAY_LEN(calls); i++) {
+        if (calls[i] != NULL) {
+            client_call_cancel(calls[i]);
+        }
+    }
+    poll_applied(s);
+}

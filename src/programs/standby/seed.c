@@ -1,0 +1,263 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Seeds an empty data directory from a snapshot of the source.
+ *
+ * All checks run before the directory is touched. The member is built in the staging directory,
+ * together with its state file, and appears with one rename.
+ */
+#include <inttypes.h>
+
+#include "backup/restore/staging.h"
+#include "base/limits.h"
+#include "base/log.h"
+#include "standby/internal.h"
+
+enum { TOKEN_BYTES = 16, FILE_MODE = 0600, PROGRESS_MS = 1000, PROGRESS_LOG_MS = 10000 };
+enum { STATUS_VERSION = 2, STATUS_DB_SIZE = 3, STATUS_DB_SIZE_IN_USE = 9 };
+enum { SNAPSHOT_REMAINING = 2, SNAPSHOT_BLOB = 3 };
+
+/* Earlier releases can drop a delete event at a compaction revision (etcd issue 18089). */
+static const struct semver VERSION_MIN = {3, 5, 16};
+
+struct seed {
+    struct standby *standby;
+    const struct standby_options *options;
+    const struct node_config *member;
+    struct restore_staging staging;
+    struct client_runner runner;
+    struct client_error failure; /* of the last call */
+    struct env_file *file;
+    uint64_t bytes; /* downloaded */
+    uint64_t status_ms, logged_ms;
+    int write_err;
+    struct buf *error;
+};
+
+/* Explains the failure of a call, which tried to do `what`. */
+static int call_failed(struct seed *d, int err, const char *what)
+{
+    const char *connection = client_last_failure(d->standby->client);
+    bool is_denied = err == ERR_RPC_AUTH_FAILED || err == ERR_RPC_USER_EMPTY ||
+                     err == ERR_RPC_PERMISSION_DENIED || err == ERR_RPC_USER_NOT_FOUND;
+    bool is_unreachable = d->failure.is_deadline && connection[0] != '\0';
+    buf_printf(d->error, "cannot %s: %s. %s", what,
+               is_unreachable ? connection : buf_cstr(&d->failure.text),
+               is_denied ? "The standby needs a user with the root role: set --standby-user and "
+                           "CAIRN_STANDBY_PASSWORD, or use that user's certificate"
+                         : "Check that the source is healthy and reachable, and check "
+                           "--standby-cacert, --standby-cert and --standby-key");
+    return err;
+}
+
+/* ---- checks ---- */
+
+static int version_check(struct seed *d, struct slice text)
+{
+    struct semver v;
+    if (semver_parse(text, &v) == 0 && semver_compare(v, VERSION_MIN) >= 0 && v.major == 3 &&
+        v.minor <= COMPAT_LATEST) {
+        return 0;
+    }
+    buf_printf(d->error,
+               "a member of the source runs etcd %.*s, but a standby needs a version from 3.5.16 "
+               "to 3.%d. Upgrade whichever of the source and Cairn is too old",
+               (int)(text.len < SEMVER_TEXT_MAX ? text.len : SEMVER_TEXT_MAX), text.data,
+               (int)COMPAT_LATEST);
+    return ERR_UNSUPPORTED;
+}
+
+/* Free pages do not count against the quota. */
+static int quota_check(struct seed *d, uint64_t used_bytes)
+{
+    int64_t flag = d->member->driver.quota_bytes;
+    uint64_t quota = flag == 0 ? LIMIT_QUOTA_BYTES_DEFAULT : (uint64_t)flag;
+    if (flag < 0 || used_bytes < quota - quota / LIMIT_QUOTA_RESERVE_DIVISOR) {
+        return 0;
+    }
+    buf_printf(d->error,
+               "the source's database holds %" PRIu64 " bytes, too much for the quota of %" PRIu64
+               " bytes. Set --quota-backend-bytes to the source's quota, or to %" PRIu64,
+               used_bytes, quota, 2 * used_bytes);
+    return ERR_LIMIT;
+}
+
+static int status_check(struct seed *d, struct slice response)
+{
+    struct standby_state *state = &d->standby->state;
+    uint64_t cluster_id = source_header(response).cluster_id, used_bytes = 0;
+    struct slice version = SLICE_LIT("?");
+    struct wire_scan s;
+    for (wire_scan_init(&s, response); wire_scan_next(&s);) {
+        if (s.field == STATUS_VERSION && s.type == WIRE_LEN) {
+            version = s.bytes;
+        } else if (s.field == STATUS_DB_SIZE || s.field == STATUS_DB_SIZE_IN_USE) {
+            used_bytes = s.number;
+        }
+    }
+    int err = version_check(d, version);
+    if (err == 0 &&
+        (cluster_id == 0 || (state->cluster_id != 0 && state->cluster_id != cluster_id))) {
+        buf_append_cstr(d->error, "the endpoints belong to different clusters. List the members of "
+                                  "one cluster");
+        err = ERR_INVALID;
+    }
+    state->cluster_id = cluster_id;
+    return err != 0 ? err : quota_check(d, used_bytes);
+}
+
+/* The client uses its endpoints in turn, so this asks each one that is connected. */
+static int source_inspect(struct seed *d)
+{
+    struct client *client = d->standby->client;
+    const struct standby_options *o = d->options;
+    const struct client_request status = {.method = source_method_path(SOURCE_STATUS),
+                                          .is_read = true,
+                                          .timeout_ms = STANDBY_CALL_MS};
+    struct buf response = BUF_INIT;
+    int err = o->user[0] == '\0' ? 0
+                                 : client_login(client, &d->runner, o->user, o->password,
+                                                STANDBY_CALL_MS, &d->failure);
+    err = err == 0 ? 0 : call_failed(d, err, "log in to the source");
+    for (size_t i = 0; err == 0 && i < 2 * o->endpoints->count; i++) {
+        err = client_sync_call(client, &d->runner, &status, &response, &d->failure);
+        err = err == 0 ? status_check(d, buf_slice(&response))
+                       : call_failed(d, err, "get the source's status");
+    }
+    buf_deinit(&response);
+    return err;
+}
+
+/* ---- the snapshot ---- */
+
+static void progress_report(struct seed *d, uint64_t remaining)
+{
+    uint64_t now = env_mono_ms(d->standby->env);
+    if (now - d->status_ms < PROGRESS_MS) {
+        return;
+    }
+    struct buf text = BUF_INIT;
+    buf_printf(&text, "downloading the source's snapshot: %" PRIu64 " of %" PRIu64 " MiB",
+               d->bytes >> 20, (d->bytes + remaining) >> 20);
+    d->options->on_status(NULL, buf_cstr(&text));
+    d->status_ms = now;
+    if (now - d->logged_ms >= PROGRESS_LOG_MS) {
+        d->logged_ms = now;
+        log_info("downloading the source's snapshot", LOG_U64("bytes", d->bytes),
+                 LOG_U64("remaining-bytes", remaining));
+    }
+    buf_deinit(&text);
+}
+
+static int on_chunk(void *arg, struct slice response)
+{
+    struct seed *d = arg;
+    struct wire_scan s;
+    uint64_t remaining = 0;
+    for (wire_scan_init(&s, response); d->write_err == 0 && wire_scan_next(&s);) {
+        if (s.field == SNAPSHOT_REMAINING) {
+            remaining = s.number;
+        } else if (s.field == SNAPSHOT_BLOB && s.type == WIRE_LEN && s.bytes.len > 0) {
+            d->write_err = d->file->ops->write_at(d->file, &s.bytes, 1, d->bytes);
+            d->bytes += s.bytes.len;
+        }
+    }
+    progress_report(d, remaining);
+    return d->write_err; /* the snapshot's hash detects a malformed chunk */
+}
+
+static int disk_failed(struct seed *d, int err, const char *path)
+{
+    buf_printf(
+        d->error,
+        "cannot write %s: %s. The seed needs free space for twice the source's database file", path,
+        err_text(err));
+    return err;
+}
+
+static int download(struct seed *d, const char *path)
+{
+    struct env_disk *disk = d->staging.disk;
+    const struct client_request request = {.method = source_method_path(SOURCE_SNAPSHOT),
+                                           .is_read = true};
+    int err = disk->ops->open(disk, path, ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC,
+                              FILE_MODE, &d->file);
+    if (err != 0) {
+        return disk_failed(d, err, path);
+    }
+    err = client_sync_stream(d->standby->client, &d->runner, &request, on_chunk, d, &d->failure);
+    d->file->ops->close(d->file);
+    if (d->write_err != 0) {
+        return disk_failed(d, d->write_err, path);
+    }
+    return err == 0 ? 0 : call_failed(d, err, "download the source's snapshot");
+}
+
+/* The random token gives the standby a cluster ID that no other cluster has. */
+static int build(struct seed *d, const char *path)
+{
+    const struct driver_config *dc = &d->member->driver;
+    struct env_rand *rand = d->standby->env->rand;
+    struct buf token = BUF_INIT;
+    uint8_t random[TOKEN_BYTES];
+    rand->ops->fill(rand, random, sizeof(random));
+    buf_append_hex(&token, slice_make(random, sizeof(random)));
+    struct restore_conf conf =
+        restore_conf_make(d->staging.disk, d->staging.append_errno, dc->pin, dc->name);
+    conf.file = path;
+    conf.initial_cluster = dc->initial_cluster;
+    conf.initial_cluster_token = buf_cstr(&token);
+    conf.initial_advertise_peer_urls = dc->advertise_peer_urls;
+    d->options->on_status(NULL, "building the standby from the source's snapshot");
+    int err = restore_staging_build(&d->staging, &conf, d->error);
+    char *staged = restore_staging_data_dir(&d->staging);
+    if (err == 0) {
+        err = standby_state_save(d->staging.disk, staged, &d->standby->state);
+        err = err == 0 ? 0 : disk_failed(d, err, staged);
+    }
+    mem_free(staged);
+    buf_deinit(&token);
+    return err;
+}
+
+static int directory_create(struct seed *d)
+{
+    char *path;
+    int err = restore_staging_begin(&d->staging, &path, d->error);
+    if (err != 0) {
+        return err;
+    }
+    err = download(d, path);
+    err = err != 0 ? err : build(d, path);
+    err = err != 0 ? err : restore_staging_install(&d->staging, d->error);
+    if (err != 0) {
+        struct buf ignored = BUF_INIT; /* the next start clears it too */
+        (void)!restore_staging_clear(&d->staging, &ignored);
+        buf_deinit(&ignored);
+    }
+    mem_free(path);
+    return err;
+}
+
+int standby_seed(struct standby *s, const struct standby_options *o,
+                 const struct node_config *member, struct buf *error)
+{
+    struct seed d = {.standby = s,
+                     .options = o,
+                     .member = member,
+                     .staging = {.disk = s->env->disk,
+                                 .append_errno = member->host->append_errno,
+                                 .data_dir = s->data_dir,
+                                 .wal_dir = ""},
+                     .runner = {o->wait.run, o->wait.stop, o->wait.arg},
+                     .logged_ms = env_mono_ms(s->env),
+                     .error = error};
+    client_error_init(&d.failure);
+    int err = source_inspect(&d);
+    err = err != 0 ? err : directory_create(&d);
+    if (err == 0) {
+        log_info("seeded the standby", LOG_HEX("source-cluster-id", s->state.cluster_id),
+                 LOG_U64("bytes", d.bytes));
+    }
+    client_error_deinit(&d.failure);
+    return err;
+}

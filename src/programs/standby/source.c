@@ -1,0 +1,160 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The client of the source. Every call names an enum source_method, so none can write (S5).
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "standby/internal.h"
+#include "wire/response.h"
+
+enum { PING_TIMEOUT_MS = 5000 };
+enum { WATCH_CREATE = 1, CREATE_KEY = 1, CREATE_END = 2, CREATE_START = 3, CREATE_FRAGMENT = 8 };
+
+/* The lowest key. As a range end, it selects all keys. */
+#define FIRST_KEY slice_make("", 1)
+
+int source_open(struct standby *s, const struct standby_options *o, struct buf *error)
+{
+    struct slice *endpoints = mem_alloc(o->endpoints->count * sizeof(*endpoints));
+    for (size_t i = 0; i < o->endpoints->count; i++) {
+        endpoints[i] = slice_cstr(o->endpoints->items[i]);
+    }
+    const struct client_tls_options tls = {.endpoint = endpoints[0],
+                                           .cert = o->cert,
+                                           .key = o->key,
+                                           .ca = o->ca,
+                                           .server_name = "",
+                                           .is_insecure = true};
+    struct client_conf conf = {.env = s->env,
+                               .endpoints = endpoints,
+                               .endpoint_count = o->endpoints->count,
+                               .ping_interval_ms = CLIENT_PING_MIN_MS,
+                               .ping_timeout_ms = PING_TIMEOUT_MS,
+                               .recv_bytes_max = STANDBY_REVISION_BYTES_MAX,
+                               .user_agent = "cairn-standby"};
+    int err = client_tls_open(o->tls, s->env, &tls, &conf.tls, error);
+    if (err != 0) {
+        buf_append_cstr(error, ". Check --standby-cert, --standby-key and --standby-cacert");
+    } else if ((err = client_create(&conf, &s->client)) != 0) {
+        buf_append_cstr(error, "give the source's client URLs, all with the same scheme, such as "
+                               "https://etcd1:2379,https://etcd2:2379");
+    } else if (o->user[0] != '\0') {
+        client_credentials_set(s->client, o->user, o->password);
+    }
+    s->tls = o->tls->context;
+    mem_free(endpoints);
+    return err;
+}
+
+const char *source_method_path(enum source_method method)
+{
+    static const char *const paths[] = {
+        [SOURCE_RANGE] = "/etcdserverpb.KV/Range",
+        [SOURCE_WATCH] = "/etcdserverpb.Watch/Watch",
+        [SOURCE_STATUS] = "/etcdserverpb.Maintenance/Status",
+        [SOURCE_SNAPSHOT] = "/etcdserverpb.Maintenance/Snapshot",
+    };
+    ensure((size_t)method < ARRAY_LEN(paths));
+    return paths[method];
+}
+
+struct client_call *source_call(struct standby *s, enum source_method method,
+                                struct client_call_options o)
+{
+    o.method = source_method_path(method);
+    o.is_read = true;
+    o.is_stream = o.is_client_stream = method == SOURCE_WATCH;
+    o.requires_leader = true;
+    struct client_call *call = client_call_start(s->client, &o);
+    ensure(call != NULL); /* a small allocation, so failure is fatal */
+    return call;
+}
+
+struct client_call *source_range(struct standby *s, int64_t revision, struct client_call_options o)
+{
+    struct buf body = BUF_INIT;
+    wire_range_req_encode(&body, &(struct wire_range_req){
+                                     .key = FIRST_KEY, .revision = revision, .count_only = true});
+    o.body = buf_slice(&body);
+    struct client_call *call = source_call(s, SOURCE_RANGE, o);
+    buf_deinit(&body);
+    return call;
+}
+
+struct client_call *source_watch(struct standby *s, int64_t revision, enum source_watch_kind kind,
+                                 struct client_call_options o)
+{
+    struct buf create = BUF_INIT, body = BUF_INIT;
+    wire_append_bytes(&create, CREATE_KEY, FIRST_KEY);
+    wire_append_bytes(&create, CREATE_END, kind == WATCH_ONE_KEY ? SLICE_NULL : FIRST_KEY);
+    wire_append_u64(&create, CREATE_START, (uint64_t)revision);
+    wire_append_u64(&create, CREATE_FRAGMENT, kind == WATCH_ALL_IN_FRAGMENTS);
+    wire_append_message(&body, WATCH_CREATE, buf_slice(&create));
+    o.body = buf_slice(&body);
+    struct client_call *call = source_call(s, SOURCE_WATCH, o);
+    buf_deinit(&create);
+    buf_deinit(&body);
+    return call;
+}
+
+struct wire_header source_header(struct slice response)
+{
+    struct wire_put_resp r; /* every response has its header in field 1 */
+    struct wire_scan scan;
+    wire_scan_init(&scan, response);
+    bool has_field = wire_scan_next(&scan);
+    struct slice first =
+        slice_make(response.data, has_field ? (size_t)(scan.p - response.data) : 0);
+    return wire_put_resp_decode(first, &r) == 0 ? r.header : (struct wire_header){0};
+}
+
+int source_error(const struct client_status *status)
+{
+    if (status->code == GRPC_OK) {
+        return 0;
+    }
+    int err = err_rpc_from_text((const char *)status->text.data, status->text.len);
+    return err != 0 ? err : ERR_NET;
+}
+
+void source_failure(struct standby *s, const struct client_status *status,
+                    char out[STANDBY_REASON_BYTES])
+{
+    struct buf text = BUF_INIT;
+    bool is_up = false;
+    for (size_t i = 0; i < client_endpoint_count(s->client); i++) {
+        is_up = is_up || client_endpoint_at(s->client, i).is_up;
+    }
+    if (!is_up && client_last_failure(s->client)[0] != '\0') {
+        buf_printf(&text, "cannot connect to the source: %s", client_last_failure(s->client));
+    } else {
+        buf_append_cstr(&text, "a request to the source failed: ");
+        client_status_text(status, &text);
+    }
+    (void)snprintf(out, STANDBY_REASON_BYTES, "%s", buf_cstr(&text));
+    buf_deinit(&text);
+    /* Without a token, the source has taken the client certificate's name as the user. */
+    if (source_error(status) == ERR_RPC_PERMISSION_DENIED) {
+        (void)client_token_renew(s->client);
+    }
+}
+
+bool source_check(struct standby *s, const struct wire_header *h, int64_t local_rev)
+{
+    /* A wrong --standby-of looks the same, so this stop is not recorded. */
+    if (h->cluster_id != s->state.cluster_id) {
+        follow_retry(s,
+                     "the source was replaced, or --standby-of names another cluster: its ID is "
+                     "%" PRIx64 " instead of %" PRIx64,
+                     h->cluster_id, s->state.cluster_id);
+        return false;
+    }
+    if (h->revision < local_rev) {
+        standby_give_up(
+            s, "the source was restored: it has revision %" PRId64 ", and the standby has %" PRId64,
+            h->revision, local_rev);
+        return false;
+    }
+    return true;
+}

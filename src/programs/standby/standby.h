@@ -1,0 +1,56 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * A standby (--standby-of) is a read-only copy of another etcd or Cairn cluster, its source.
+ *
+ * It is an ordinary cluster of one member. A snapshot of the source seeds it, and afterward each
+ * revision of one watch becomes one Raft entry. Only the source's client API is used.
+ *
+ *     open -> start -> stop -> drain -> close
+ *
+ * Invariants S1 to S5 are in docs/internals/standby.md.
+ * Thread: main. See test/e2e/standby_test.py; test/unit/standby.
+ */
+#ifndef STANDBY_STANDBY_H
+#define STANDBY_STANDBY_H
+
+#include "client/dial_tls.h"
+#include "env/wait.h"
+#include "node/node.h"
+
+struct standby;
+
+/* Borrowed during standby_open, except `tls`. */
+struct standby_options {
+    struct env_wait wait;
+    const struct strv *endpoints; /* of the source; empty: --standby-of is not set */
+    const char *cert;             /* file paths; "" for none */
+    const char *key;
+    const char *ca;
+    const char *user; /* "": no login */
+    const char *password;
+    struct client_tls *tls; /* zeroed; the caller closes it after destroying the env */
+    bool has_data;          /* the data directory holds a member */
+    /* Reports the progress of the seed, about once per second. `arg` is NULL. */
+    void (*on_status)(void *arg, const char *text);
+};
+
+/* Prepares `member` for node_open as a standby. An empty data directory is seeded first, which
+ * blocks and runs the event loop. Sets *out to NULL if the member is no standby, because there are
+ * no endpoints and its directory is an ordinary one.
+ *
+ * On an error, the data directory holds what it held before, and `error` describes the remedy. */
+MUST_USE int standby_open(const struct standby_options *o, struct node_config *member,
+                          struct standby **out, struct buf *error);
+/* Starts to follow the source. `node` must be serving. */
+void standby_start(struct standby *s, struct node *node);
+/* Stops following. Idempotent. */
+void standby_stop(struct standby *s);
+/* Stops following, and calls on_drained(arg) when no job uses the node, possibly before it returns.
+ * Call it after the node has ended and before node_close. */
+void standby_drain(struct standby *s, void (*on_drained)(void *arg), void *arg);
+/* Frees `s`, which may be NULL. It must be drained, or never have been started. */
+void standby_close(struct standby *s);
+/* Raises the standby's health conditions in `set`. */
+void standby_conditions(const struct standby *s, struct condition_set *set);
+
+#endif

@@ -1,0 +1,229 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests --standby-of with Cairn as the source. test/interop/standby_etcd_test.py has etcd as the source, and long runs."""
+import json
+import re
+import shutil
+import subprocess
+import time
+
+import pytest
+
+from cairn_test import ROOT, free_port, until
+from conditions import expect_cleared, expect_condition
+from operations import BUILT_IN, Run, covers
+from requests_raw import KV, message
+from standby import ROOT_USER, Source, Standby, backup_findings, change_twice, grant, rfc3339, run_faults
+
+PAGE = 'how-to/back-up-existing-etcd.md'
+
+
+def value_of(server, key, *args):
+    return server.ctl('get', key, '--consistency=s', '--print-value-only', *args)[0].strip()
+
+
+def test_standby_is_a_read_only_copy(t):
+    source = Source(t).create()
+    caller = source.caller()
+    seeded = grant(caller, 2)
+    caller.request(KV + 'Put', message((1, b'seeded'), (3, grant(caller, 600))))
+    s = Standby(source, args=['--auto-compaction-mode=revision', '--auto-compaction-retention=1']).start()
+    watch = subprocess.Popen([t.bin('cairnctl'), f'--endpoints={s.endpoint}', ROOT_USER, 'watch', 'leased', '--rev=1'],
+                             stdout=subprocess.PIPE, text=True)
+    t.processes.append(watch)
+    lease = grant(caller, 600)
+    caller.request(KV + 'Put', message((1, b'leased'), (2, b'v'), (3, lease)))
+    change_twice(caller, b'~')
+    revision = s.assert_equal()[0]
+    assert watch.stdout.readline() == 'PUT\n'
+    assert s.json('get', '', '--prefix', '--consistency=s')['kvs'] == source.json('get', '', '--prefix')['kvs']
+    assert s.json('lease', 'timetolive', f'{lease:x}')['granted-ttl'] == 3601
+
+    for command in (['put', 'a', '1'], ['del', 'leased'], ['compaction', '2'], ['lease', 'grant', '5'], ['user', 'add', 'a:b'],
+                    ['lease', 'revoke', f'{lease:x}'], ['lease', 'keep-alive', '--once', f'{lease:x}'], ['auth', 'disable'],
+                    ['member', 'add', 'x', '--learner', '--peer-urls=http://127.0.0.1:1']):
+        error = s.ctl(*command, ok=False)[1]
+        assert f'read-only standby; send writes to its source, {s.urls}' in error, (command, error)
+    assert 'use --consistency=s' in s.ctl('get', 'a', ok=False)[1]
+    for command in (['defrag'], ['endpoint', 'health'], ['member', 'list'], ['snapshot', 'save', 'copy.db'], ['quota', '--set=1GiB']):
+        s.ctl(*command)
+    assert s.get('/readyz')[0] == 200
+
+    until('the lease has expired on the source', lambda: f'{seeded:x}' not in source.ctl('lease', 'list')[0])
+    time.sleep(2)
+    assert source.revision() == s.revision() == revision
+    source.ctl('lease', 'revoke', f'{lease:x}')
+    s.assert_equal()
+    assert f'{lease:x}' not in s.ctl('lease', 'list')[0]
+
+    # The directory remains a standby without the flag.
+    s.stop()
+    s.args, s.env = [], {}
+    assert s.urls in s.start().ctl('put', 'a', '1', ok=False)[1]
+    assert 'without --standby-of' in str(expect_condition(s, 'standby_not_following'))
+
+
+def test_faults(t):
+    s = Standby(Source(t, size=3).create(), has_backup=True).start()
+    run_faults(s, 1, seed=1)
+    s.ctl('backup', 'wait')
+
+
+def test_backup_tells_what_the_source_had(t):
+    source = Source(t, has_auth=False).create()
+    s = Standby(source, has_backup=True).start()
+    source.ctl('put', 'a', 'before')
+    s.catch_up()
+    s.ctl('backup', 'wait')
+    assert backup_findings(s) == ({'standby-seeded-state'}, 0)
+    time.sleep(3)
+    before = time.time()
+    time.sleep(3)
+
+    source.cut()
+    source.ctl('put', 'a', 'during')
+    expect_condition(s, 'standby_not_following')
+    during = time.time()
+    findings, rc = backup_findings(s)
+    assert 'standby-not-following' in findings and rc == 1
+    waiting = subprocess.Popen([t.bin('cairnctl'), f'--endpoints={s.endpoint}', 'backup', 'wait'])
+    t.processes.append(waiting)
+    time.sleep(3)
+    assert waiting.poll() != 0
+    source.cut(False)
+    expect_cleared(s, 'standby_not_following')
+    until('the backup is green', lambda: backup_findings(s)[1] == 0)
+    s.ctl('backup', 'wait')
+
+    assert value_of(s.restore('before', f'--to={rfc3339(before)}').start(), 'a') == 'before'
+    assert value_of(s.restore('latest').start(), 'a') == 'during'
+    with pytest.raises(AssertionError, match='does not record the state at'):
+        s.restore('during', f'--to={rfc3339(during)}')
+
+
+@pytest.mark.parametrize('is_killed', [False, True])
+def test_last_revisions_are_uploaded_without_the_source(t, is_killed):
+    source = Source(t, has_auth=False).create()
+    s = Standby(source, has_backup=True, args=['--backup-interval=8s']).start()
+    s.catch_up()
+    s.ctl('backup', 'wait')
+    source.ctl('put', 'a', 'last')
+    revision = s.catch_up()
+    source.members[0].kill()
+    if is_killed:
+        s.kill()
+        s.start()
+    until('the revision is uploaded', lambda: re.search(rf'^cairn_backup_revision.* {revision}$', s.get('/metrics')[1], re.M))
+    assert value_of(s.restore('restored').start(), 'a') == 'last'
+    until('the backup is not green', lambda: 'standby-not-following' in backup_findings(s)[0])
+
+
+def restore_source(source, *flags):
+    """Restores old.db in place. The cluster ID stays the same unless the flags change the token."""
+    m, = source.members
+    m.kill()
+    shutil.rmtree(m.data_dir)
+    source.t.run([str(source.t.bin('cairnutl')), 'snapshot', 'restore', 'old.db', f'--name={m.name}', f'--data-dir={m.data_dir}',
+                  f'--initial-cluster={source.initial_cluster()}', f'--initial-advertise-peer-urls={m.peer_url}',
+                  f'--initial-cluster-token={source.token}', *flags])
+    source.start()
+
+
+@pytest.mark.parametrize('writes, flags, reason', [
+    (0, [], 'the source was restored: it has revision 2'),
+    (2, [], 'its revision 4 differs'),
+    (5, [], 'its revision 4 differs'),
+    (0, ['--bump-revision=100', '--mark-compacted'], 'restored with a revision bump'),
+    (5, ['--initial-cluster-token=other'], 'the source was replaced')], ids=['behind', 'level', 'ahead', 'bumped', 'replaced'])
+def test_restored_source_is_not_followed(t, writes, flags, reason):
+    source = Source(t, has_auth=False).create()
+    source.ctl('put', 'a', '0')
+    source.ctl('snapshot', 'save', 'old.db')
+    s = Standby(source, has_backup=True).start()
+    for value in 'xy':
+        source.ctl('put', 'a', value)
+    s.catch_up()
+    s.ctl('backup', 'wait')
+    s.stop()
+    restore_source(source, *flags)
+    for _ in range(writes):
+        source.ctl('put', 'a', 'z')
+    for _ in range(2):  # also after a restart
+        s.start()
+        until(reason, lambda: reason in s.ctl('doctor', '-w', 'json', ok=False)[0])
+        if 'replaced' not in reason:
+            expect_condition(s, 'standby_stopped')
+        assert value_of(s, 'a') == 'y' and s.revision() == 4 and backup_findings(s)[1] == 1
+        s.stop()
+
+    # The advice.
+    shutil.rmtree(s.data_dir)
+    Standby(source, has_backup=True, name='new').start().assert_equal()
+
+
+def test_compaction_at_the_newest_revision(t):
+    """It removes the first change of a key that the revision changed twice, which is not another history."""
+    source = Source(t).create()
+    s = Standby(source).start()
+    change_twice(source.caller(), b'~')
+    source.ctl('compaction', str(s.catch_up()), '--physical')
+    s.kill()
+    s.start().assert_equal()
+
+    s.stop()
+    source.ctl('put', 'a', '1')
+    source.ctl('compaction', str(source.revision()))
+    assert 'has compacted to revision' in str(expect_condition(s.start(), 'standby_stopped'))
+
+
+def test_full_standby_resumes_with_a_larger_quota(t):
+    source = Source(t, has_auth=False).create()
+    s = Standby(source, args=['--quota-backend-bytes=2000000']).start()
+    source.caller().fill(b'/big/', 15000, b'v' * 200)
+    until('the quota is reached', lambda: 'database space exceeded' in s.ctl('doctor', '-w', 'json', ok=False)[0])
+    s.ctl('quota', '--set=1GiB')
+    s.assert_equal()
+
+
+def test_refusals_change_nothing(t):
+    source = Source(t).create()
+    source.caller().add_user(b'alice')
+    source.caller().fill(b'/big/', 5000, b'v' * 200)
+    revision = source.revision()
+
+    def refused(text, *args, password='root'):
+        s = Standby(source, args=list(args))
+        s.env = {'CAIRN_STANDBY_PASSWORD': password}
+        assert text in s.refusal() and not list(s.data_dir.glob('*')), s.log()[-1000:]
+
+    refused('authentication failed', password='wrong')
+    refused('needs a user with the root role', '--standby-user=alice', password='alice')
+    refused('needs a user with the root role', '--standby-user=', password='')
+    refused('certificate', f'--standby-cacert={source.certs}/peer-ca.crt')
+    refused('connection refused', f'--standby-of=https://127.0.0.1:{free_port()}')
+    refused('Set --quota-backend-bytes', '--quota-backend-bytes=1000000')
+    refused('remove --wal-dir', f'--wal-dir={t.dir}/wal')
+    refused('remove --restore', '--restore=latest')
+    refused('a URL contains credentials', '--standby-of=https://root:secret@127.0.0.1:1')
+    assert 'secret' not in ''.join(path.read_text() for path in t.dir.glob('standby-*.log'))
+
+    member = t.server(name='standby').start()
+    member.ctl('put', 'own', '1')
+    member.stop()
+    assert 'is not a standby, and is never replaced' in Standby(source).refusal()
+    assert value_of(member.start(), 'own') == '1' and source.revision() == revision
+
+
+@covers(PAGE)
+def test_how_to(t):
+    r = Run(t, BUILT_IN, names=('m1', 'm4'), has_systemd=True)
+    r.members = ['m1']
+    r.run(r.blocks('get-started/install.md', 1)[0], on=['admin', 'm1', 'm4'], cwd=str(ROOT))
+    r.admin('cairnctl pki init; mkdir -p backups')
+    r.at('m1', 'cairnctl install --join=m1=10.0.0.1 --pki=pki --bootstrap; cairnctl put /registry/one 1')
+    r.at('m4', 'mkdir -p /etc/default source; cp pki/member/ca.crt source; cp pki/admin.pem source/client.crt; '
+               'cp pki/admin.pem source/client.key')
+    *steps, read, restore = r.blocks(PAGE, 5)
+    r.run_all(steps)
+    assert '/registry/one' in r.run(read)
+    r.run(restore)
+    assert json.loads(r.at('m4', 'cairnutl snapshot status -w json snapshot.db')[0])['revision'] >= 2

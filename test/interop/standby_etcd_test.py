@@ -1,0 +1,62 @@
+"""Tests --standby-of with real etcd as the source. `pytest -s` prints the faults and the hashes."""
+import pytest
+
+from requests_raw import KV, message
+from standby import ROOT_USER, Source, Standby, hash_of, run_faults
+
+
+def follow(t, version, secs, keys):
+    etcd = None if version == 'cairn' else str(t.reference(version)['etcd'])
+    source = Source(t, size=3, binary=etcd).create()
+    source.caller().fill(b'/seeded/', 1000)
+    s = Standby(source, has_backup=True).start()
+    summary = run_faults(s, secs, seed=version)
+
+    # One large revision, which a crash interrupts.
+    caller = source.caller()
+    caller.fill(b'/registry/pods/a-namespace-with-a-long-name/pod-', keys)
+    s.catch_up()
+    caller.request(KV + 'DeleteRange', message((1, b'/registry/pods/'), (2, b'/registry/pods0')))
+    s.kill()
+    revision = s.start().assert_equal()[0]
+
+    s.ctl('backup', 'wait')
+    programs = t.reference('3.7' if version == 'cairn' else version)
+    restored = s.restore('restored', utl=programs['etcdutl'])
+    restored.binary = str(programs['etcd'])
+    source.ctl('compaction', str(revision), '--physical')  # as a recovery point is
+    hashed, = source.hashes([source.members[0]])
+    assert source.revision() == revision and hash_of(restored.start(), ROOT_USER) == hashed
+    s.assert_equal()
+    print(f'{version}: {summary}; {keys} keys deleted; the source and the backup restored into etcd have the hash {hashed[0]} '
+          f'at revision {revision}')
+
+
+@pytest.mark.ci
+def test_follows_etcd(t):
+    follow(t, '3.7', 1, 40_000)
+
+
+@pytest.mark.parametrize('version', ['3.5', '3.7', 'cairn'])
+def test_long_run(t, version):
+    follow(t, version, 200, 200_000)
+
+
+def test_backlog_above_the_message_limit(t):
+    source = Source(t, binary=str(t.reference('3.7')['etcd'])).create()
+    s = Standby(source).start()
+    s.stop()
+    caller = source.caller()
+    for i in range(150):
+        caller.put(b'%d' % i, b'v' * 1_000_000)
+    s.start().assert_equal()
+    s.assert_equal()
+
+
+def test_oldest_version(t):
+    Standby(Source(t, binary=str(t.reference('3.5.16')['etcd'])).create()).start().assert_equal()
+
+
+def test_older_version_is_refused(t):
+    s = Standby(Source(t, binary=str(t.reference('3.5.9')['etcd'])).create())
+    assert 'runs etcd 3.5.9, but a standby needs a version from 3.5.16' in s.refusal() and not s.data_dir.exists()

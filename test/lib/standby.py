@@ -1,0 +1,257 @@
+"""A standby, its source with TLS and authentication, and the faults and checks that their tests share."""
+import datetime
+import json
+import random
+import select
+import socket
+import threading
+import time
+
+from cairn_test import HANG_S, Server, free_port, until
+from cluster import Cluster
+from conditions import active_conditions
+from grpc_client import ConnectionLost, Status
+from requests_raw import KV, Caller, message, op_delete, op_put, op_txn, txn, user
+from watch_stream import fields
+
+LEASE = '/etcdserverpb.Lease/'
+ROOT_USER = '--user=root:root'
+
+
+class Relay:
+    """Forwards a loopback port. While `is_cut` is set, it passes nothing on and closes nothing, like a lost link."""
+
+    def __init__(self, t, target):
+        self.port, self.target, self.is_cut, self.is_closed = free_port(), target, False, False
+        self.listener = socket.create_server(('127.0.0.1', self.port))
+        t.at_end.append(self.close)
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def close(self):
+        self.is_closed = True
+        self.listener.shutdown(socket.SHUT_RDWR)
+        self.listener.close()
+
+    def accept(self):
+        while not self.is_closed:
+            try:
+                threading.Thread(target=self.forward, args=(self.listener.accept()[0],), daemon=True).start()
+            except OSError:
+                return
+
+    def forward(self, near):
+        try:
+            with near, socket.create_connection(('127.0.0.1', self.target)) as far:
+                while not self.is_closed:
+                    if self.is_cut:
+                        time.sleep(0.05)
+                        continue
+                    for s in select.select([near, far], [], [], 0.1)[0]:
+                        if not (data := s.recv(1 << 16)):
+                            return
+                        (far if s is near else near).sendall(data)
+        except OSError:
+            pass
+
+
+class Source(Cluster):
+    """A cluster with TLS. Each member has a relay for the standby, and a plaintext port for the test's own requests."""
+
+    def __init__(self, t, size=1, binary=None, args=(), has_auth=True):
+        super().__init__(t, size=size, is_tls=True, binary=binary, args=['--bcrypt-cost=4', *args])
+        self.has_auth = has_auth
+        for m in self.members:
+            m.plain_port, m.relay = free_port(), Relay(t, m.client_port)
+            m.args = [f'--listen-client-urls={m.url},http://127.0.0.1:{m.plain_port}']
+
+    def create(self):
+        self.start()
+        if self.has_auth:
+            Caller(self.members[0].plain_port).enable_auth()
+        return self
+
+    def caller(self, member=None):
+        port = (member or self.members[0]).plain_port
+        return user(port, b'root') if self.has_auth else Caller(port)
+
+    def revision(self):
+        return self.json('get', 'x')['header']['revision']
+
+    def cut(self, is_cut=True):
+        for m in self.members:
+            m.relay.is_cut = is_cut
+
+
+class Standby(Server):
+    """A standby of a Source, not yet started. It presents the members' certificate, and logs in as root."""
+
+    def __init__(self, source, name='standby', args=(), has_backup=False):
+        super().__init__(source.t, name=name)
+        self.source, self.repository = source, source.t.dir / f'{name}-backup'
+        self.urls = ','.join(f'https://127.0.0.1:{m.relay.port}' for m in source.members)
+        self.args = [f'--standby-of={self.urls}', f'--standby-cacert={source.certs}/ca.crt',
+                     f'--standby-cert={source.certs}/server.crt', f'--standby-key={source.certs}/server.key']
+        if source.has_auth:
+            self.args += ['--standby-user=root']
+            self.env = {'CAIRN_STANDBY_PASSWORD': 'root'}
+        if has_backup:
+            self.repository.mkdir()
+            self.args += [f'--backup-to=file://{self.repository}', '--backup-interval=1s']
+        self.args += args
+
+    def ctl(self, *args, **kw):
+        return super().ctl(*args, *([ROOT_USER] if self.source.has_auth else []), **kw)
+
+    def revision(self):
+        return self.json('get', 'x', '--consistency=s')['header']['revision']
+
+    def is_following(self):
+        return not any(name.startswith('standby') for name in active_conditions(self))
+
+    def refusal(self):
+        """Starts the standby, which must exit with an error. Returns its last log line."""
+        assert self.start(wait=False).process.wait(HANG_S) == 1, self.log()[-2000:]
+        return self.log().splitlines()[-1]
+
+    def catch_up(self):
+        """Waits until it follows and has the source's revision, which it returns."""
+        revision = self.source.revision()
+        try:
+            until('the standby has caught up', lambda: self.revision() >= revision and self.is_following(), 3 * HANG_S)
+        except AssertionError as e:
+            raise AssertionError(f'{e}\n{self.log()[-3000:]}') from None
+        return revision
+
+    def assert_equal(self):
+        """Compares HashKV with that of the quiet source, and returns (revision, hash, compact revision)."""
+        self.source.ctl('put', 'check', '1')  # the standby copies a compaction only below its revision
+        revision = self.catch_up()
+        theirs, = self.source.hashes([self.source.members[0]])
+        until('the standby has compacted', lambda: hash_of(self)[1] == theirs[1])
+        assert hash_of(self) == theirs and self.revision() == revision
+        return revision, *theirs
+
+    def restore(self, name, *target, utl='cairnutl'):
+        """Restores the backup into a new data directory, and returns a Server for it that is not yet started."""
+        s = self.t.server(name=name)
+        peer = f'http://127.0.0.1:{s.peer_port}'
+        self.t.run([str(self.t.bin('cairnutl')), 'backup', 'get', f'{name}.db', f'file://{self.repository}', *target])
+        self.t.run([str(self.t.bin(utl)), 'snapshot', 'restore', f'{name}.db', f'--name={name}', f'--data-dir={s.data_dir}',
+                    f'--initial-cluster={name}={peer}', f'--initial-advertise-peer-urls={peer}'])
+        return s
+
+
+def hash_of(server, *args):
+    h = server.json('endpoint', 'hashkv', *args)[0]['HashKV']
+    return h['hash'], h.get('compact_revision', 0)
+
+
+def rfc3339(seconds):
+    return datetime.datetime.fromtimestamp(int(seconds), datetime.timezone.utc).strftime('%Y-%m-%dT%H:%M:%SZ')
+
+
+def grant(caller, ttl_s):
+    return dict(fields(caller.request(LEASE + 'LeaseGrant', message((1, ttl_s)))))[2]
+
+
+def change_twice(caller, key):
+    """Puts and deletes `key`, which must be the last key, in one revision. The check for duplicate keys misses an open range."""
+    caller.request(KV + 'Txn', txn(success=[op_put(key, b'1'), op_delete(key, b'\0')]))
+    caller.request(KV + 'Txn', txn(success=[op_put(key, b'2')]))
+    caller.request(KV + 'Txn', txn(success=[op_delete(key, b'\0'), op_txn(txn(success=[op_put(key, b'3')]))]))
+
+
+class Load:
+    """Context manager that makes random changes on the source: puts, deletes, transactions and expiring leases."""
+
+    def __init__(self, source, seed):
+        self.source, self.random, self.is_done, self.count = source, random.Random(seed), False, 0
+        self.thread = threading.Thread(target=self.run)
+
+    def __enter__(self):
+        self.thread.start()
+        return self
+
+    def __exit__(self, *_):
+        self.is_done = True
+        self.thread.join()
+
+    def change(self, caller):
+        r = self.random
+        key, value = b'/load/%03d' % r.randrange(300), r.randbytes(r.choice((0, 10, 1000)))
+        kind = r.randrange(20)
+        if kind == 0:
+            caller.request(KV + 'DeleteRange', message((1, key), (2, key[:-1] + b':')))
+        elif kind == 1:
+            caller.request(KV + 'Put', message((1, key), (2, value), (3, grant(caller, r.choice((2, 600))))))
+        elif kind == 2:
+            change_twice(caller, b'~twice')
+        elif kind == 3:
+            caller.request(KV + 'Txn', txn(success=[op_put(key + b'/%d' % i, value) for i in range(10)]))
+        else:
+            caller.request(KV + 'Put', message((1, key), (2, value)))
+        self.count += 1
+
+    def run(self):
+        caller = None
+        while not self.is_done:
+            try:
+                caller = caller or self.source.caller(self.random.choice(self.source.members))
+                self.change(caller)
+                time.sleep(0.003)
+            except (ConnectionLost, Status):
+                caller = caller and caller.close()
+                time.sleep(0.1)
+
+
+def short_leases_remain(source):
+    caller = source.caller()
+    ids = [dict(fields(v))[1] for n, v in fields(caller.request(LEASE + 'LeaseLeases')) if n == 2]
+    return any(dict(fields(caller.request(LEASE + 'LeaseTimeToLive', message((1, i))))).get(4, 0) < 600 for i in ids)
+
+
+def inject_fault(r, standby):
+    """Injects one or two faults at once, heals them, and returns their names."""
+    source = standby.source
+    names = r.sample(['kill standby', 'stop standby', 'kill leader', 'kill source', 'cut one', 'cut all', 'compact'],
+                     r.choice((1, 2)))
+    if 'compact' in names:  # beyond the standby's revision, it would need a new seed
+        source.ctl('compaction', str(standby.revision()), ok=False)
+    victims = source.members if 'kill source' in names else [source.leader()] if 'kill leader' in names else []
+    for m in victims:
+        m.kill()
+    for m in source.members if 'cut all' in names else [r.choice(source.members)] if 'cut one' in names else []:
+        m.relay.is_cut = True
+    if 'kill standby' in names:
+        standby.kill()
+    elif 'stop standby' in names:
+        assert standby.stop() == -15
+    time.sleep(r.uniform(0, 7))
+    if standby.process.poll() is not None:
+        standby.start()
+    for m in victims:
+        m.start()
+    source.cut(False)
+    source.wait()
+    return names
+
+
+def run_faults(standby, secs, seed):
+    """Injects faults under load for `secs` seconds, and compares the hashes after every third round."""
+    r, end, rounds, checks, changes = random.Random(seed), time.monotonic() + secs, 0, 0, 0
+    while time.monotonic() < end:
+        with Load(standby.source, r.random()) as load:
+            for _ in range(3):
+                time.sleep(r.uniform(0.5, 2))
+                print('faults:', inject_fault(r, standby), flush=True)
+                rounds += 1
+        until('the short leases have expired', lambda: not short_leases_remain(standby.source))
+        print('revision, hash, compact revision:', standby.assert_equal(), flush=True)
+        checks, changes = checks + 1, changes + load.count
+    return f'{rounds} fault rounds, {changes} requests, {checks} equal hashes'
+
+
+def backup_findings(standby):
+    """Returns the names of the problems that `backup status` reports, and its exit status."""
+    out, _, rc = standby.ctl('backup', 'status', '-w', 'json', ok=False)
+    return {f['problem'] for f in json.loads(out)['findings']}, rc
