@@ -351,6 +351,19 @@ def test_keys(t):
     assert b.console_errors == [], b.console_errors
 
 
+def test_keys_of_a_standby(t):
+    source = t.server().start()
+    s = t.server(name='standby', args=[f'--standby-of={source.url}']).start()
+    put(source, 'dir/key', 'value')
+    until('the key is copied', lambda: s.ctl('get', 'dir/key', '--consistency=s')[0])
+    b = open_console(t, s, '#keys')
+    b.wait_text('1 key', '.keys')
+    b.click('.keys a')
+    b.wait("document.querySelector('.keys a').textContent.startsWith('key')")
+    b.click('.keys a')
+    b.wait_text('value', '.value')
+
+
 def test_compacted_history(t):
     s = t.server().start()
     for i in range(5):

@@ -24,7 +24,7 @@ def follow(t, version, secs, keys):
     programs = t.reference('3.7' if version == 'cairn' else version)
     restored = s.restore('restored', utl=programs['etcdutl'])
     restored.binary = str(programs['etcd'])
-    source.ctl('compaction', str(revision), '--physical')  # as a recovery point is
+    source.ctl('compaction', str(revision), '--physical', '--command-timeout=5m')  # as a recovery point is
     hashed, = source.hashes([source.members[0]])
     assert source.revision() == revision and hash_of(restored.start(), ROOT_USER) == hashed
     s.assert_equal()
