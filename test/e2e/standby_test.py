@@ -47,6 +47,9 @@ def test_standby_is_a_read_only_copy(t):
     for command in (['defrag'], ['endpoint', 'health'], ['member', 'list'], ['snapshot', 'save', 'copy.db'], ['quota', '--set=1GiB']):
         s.ctl(*command)
     assert s.get('/readyz')[0] == 200
+    expect_condition(s, 'standby')
+    chained = t.server(name='chained', args=[f'--standby-of={s.url}', '--standby-user=root', '--standby-password=root'])
+    assert chained.start(wait=False).process.wait() == 1 and 'this server is a standby' in chained.log()
 
     until('the lease has expired on the source', lambda: f'{seeded:x}' not in source.ctl('lease', 'list')[0])
     time.sleep(2)
@@ -84,7 +87,7 @@ def test_backup_tells_what_the_source_had(t):
     expect_condition(s, 'standby_not_following')
     during = time.time()
     findings, rc = backup_findings(s)
-    assert 'standby-not-following' in findings and rc == 1
+    assert findings == {'standby-not-following', 'standby-seeded-state'} and rc == 1
     waiting = subprocess.Popen([t.bin('cairnctl'), f'--endpoints={s.endpoint}', 'backup', 'wait'])
     t.processes.append(waiting)
     time.sleep(3)
@@ -168,11 +171,50 @@ def test_compaction_at_the_newest_revision(t):
     source.ctl('compaction', str(s.catch_up()), '--physical')
     s.kill()
     s.start().assert_equal()
+    source.ctl('del', '~')
+    source.ctl('compaction', str(s.catch_up()), '--physical')
+    s.kill()
+    s.start().assert_equal()
 
     s.stop()
     source.ctl('put', 'a', '1')
     source.ctl('compaction', str(source.revision()))
     assert 'has compacted to revision' in str(expect_condition(s.start(), 'standby_stopped'))
+
+
+def test_restored_source_that_compacted_at_the_newest_revision(t):
+    source = Source(t, has_auth=False).create()
+    source.ctl('snapshot', 'save', 'old.db')
+    s = Standby(source).start()
+    source.ctl('put', 'a', 'old')
+    revision = s.catch_up()
+    s.stop()
+    restore_source(source)
+    source.ctl('put', 'a', 'new')
+    source.ctl('compaction', str(revision), '--physical')
+    source.ctl('put', 'b', 'new')
+    assert 'was restored' in str(expect_condition(s.start(), 'standby_stopped')) and s.revision() == revision
+
+
+def test_backup_keeps_the_version_of_the_source(t):
+    source = Source(t, has_auth=False, args=['--compatibility-version=3.6']).create()
+    assert 'Remove --compatibility-version' in Standby(source, args=['--compatibility-version=3.7']).refusal()
+    s = Standby(source)
+    s.binary = str(t.bin('etcd'))  # an ordinary member would upgrade itself under this name
+    s.start().assert_equal()
+    assert s.ctl('upgrade', 'finish', ok=False)[2] != 0 and 'upgrade finish' not in s.ctl('doctor', '-w', 'json', ok=False)[0]
+    time.sleep(5)
+    assert json.loads(s.get('/version')[1])['storage'] == '3.6.0'
+
+
+def test_changed_password_is_reported(t):
+    source = Source(t).create()
+    s = Standby(source).start()
+    s.catch_up()
+    source.ctl('user', 'passwd', 'root', '--interactive=false', input='other\n')
+    assert 'CAIRN_STANDBY_PASSWORD' in str(expect_condition(s, 'standby_not_following'))
+    source.ctl('user', 'passwd', 'root', '--interactive=false', input='root\n')
+    s.assert_equal()
 
 
 def test_full_standby_resumes_with_a_larger_quota(t):

@@ -2,7 +2,7 @@
 import pytest
 
 from requests_raw import KV, message
-from standby import ROOT_USER, Source, Standby, hash_of, run_faults
+from standby import ROOT_USER, Source, Standby, change_twice, hash_of, run_faults
 
 
 def follow(t, version, secs, keys):
@@ -53,8 +53,17 @@ def test_backlog_above_the_message_limit(t):
     s.assert_equal()
 
 
-def test_oldest_version(t):
-    Standby(Source(t, binary=str(t.reference('3.5.16')['etcd'])).create()).start().assert_equal()
+@pytest.mark.parametrize('version', ['3.5.16', '3.5', '3.6', '3.7'])
+def test_resumes_at_a_compacted_revision(t, version):
+    source = Source(t, binary=str(t.reference(version)['etcd'])).create()
+    s = Standby(source).start()
+    for change in (lambda: change_twice(source.caller(), b'~'), lambda: source.ctl('del', '~')):
+        change()
+        source.ctl('compaction', str(s.catch_up()), '--physical')
+        s.kill()
+        s.start().catch_up()
+    source.ctl('compaction', str(source.json('put', 'a', '1')['header']['revision']))
+    s.assert_equal()
 
 
 def test_older_version_is_refused(t):

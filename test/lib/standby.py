@@ -106,7 +106,7 @@ class Standby(Server):
         return self.json('get', 'x', '--consistency=s')['header']['revision']
 
     def is_following(self):
-        return not any(name.startswith('standby') for name in active_conditions(self))
+        return not any(name.startswith('standby_') for name in active_conditions(self))
 
     def refusal(self):
         """Starts the standby, which must exit with an error. Returns its last log line."""

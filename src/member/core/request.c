@@ -86,8 +86,8 @@ int core_standby_check(struct core_request *r)
         return read->is_serializable || read->caller == NULL ? 0 : ERR_RPC_STANDBY_READ;
     }
     uint32_t which = r->kind == CORE_PROPOSE ? core_proposal_of(r)->which : 0;
-    bool is_maintenance = r->kind == CORE_DEFRAG || r->kind == CORE_SET_QUOTA ||
-                          r->kind == CORE_RAISE_COMPAT_VERSION || which == WIRE_INTERNAL_ALARM;
+    bool is_maintenance =
+        r->kind == CORE_DEFRAG || r->kind == CORE_SET_QUOTA || which == WIRE_INTERNAL_ALARM;
     return is_maintenance || which == WIRE_INTERNAL_STANDBY || !core_request_is_write(r)
                ? 0
                : ERR_RPC_STANDBY_WRITE;

@@ -309,8 +309,14 @@ static double own_certificate_left_s(const struct doctor_state *s)
     return s->certificate_left_s;
 }
 
+/* A standby keeps the version of its source. */
 static double pending_upgrades(const struct doctor_state *s)
 {
+    for (size_t i = 0; s->count == 1 && i < s->members[0].condition_count; i++) {
+        if (strcmp(s->members[0].conditions[i].identifier, "standby") == 0) {
+            return 0;
+        }
+    }
     return s->possible_minor - s->cluster_minor;
 }
 

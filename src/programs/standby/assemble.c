@@ -35,7 +35,7 @@ static int event_add(struct assembler *a, struct slice encoded)
     if (wire_event_decode(encoded, &e) != 0 || !e.has_kv) {
         return ERR_MALFORMED;
     }
-    /* Only the overlap may be without events: revision 1, or one at which the source compacted. */
+    /* Only the overlap may be without events: revision 1, or a compacted one. */
     bool may_end = a->is_open || a->complete_rev == 0;
     int err = may_end && e.kv.mod_revision > next_rev(a) ? revision_end(a) : 0;
     if (err != 0 || e.kv.mod_revision != next_rev(a)) {
@@ -43,7 +43,8 @@ static int event_add(struct assembler *a, struct slice encoded)
     }
     a->is_open = true;
     if (a->complete_rev == 0) {
-        a->digest = assembler_digest(a->digest, e.type == WIRE_EVENT_DELETE, &e.kv);
+        a->digest =
+            assembler_digest(a->is_last_only ? 0 : a->digest, e.type == WIRE_EVENT_DELETE, &e.kv);
         return 0;
     }
     if (a->body.len == 0) {

@@ -19,7 +19,8 @@ enum { STANDBY_REVISION_BYTES_MAX = 128 << 20 };
 struct assembler {
     /* Input. The watch starts at this revision, which the standby already has. */
     int64_t overlap_rev;
-    size_t bytes_max; /* per revision */
+    bool is_last_only; /* the digest covers only the last event of that revision */
+    size_t bytes_max;  /* per revision */
     /* Called once, before any revision, with the assembler_digest of the events at overlap_rev.
      * Either callback may end assembler_add with an error. */
     int (*on_overlap)(void *arg, uint64_t digest);

@@ -9,9 +9,10 @@
  *             -> CHECKING   reads the source's cluster ID and revision, then reads at R - 1
  *             -> WATCHING   from R; the source's events for R must have the same hash
  *
- * A compaction at R may remove some records of R, so that comparison is skipped if the read at
- * R - 1 fails. Such a compaction can also come after that read. A mismatch is therefore final only
- * when the next attempt can still read at R - 1.
+ * A compaction at R may remove some records of R. If the read at R - 1 fails, only the last record is
+ * compared, and only if R has no delete: what survives of a deleted key depends on etcd's release.
+ * Such a compaction can also come after the read, so a mismatch of all records is final only when
+ * the next attempt can still read at R - 1.
  *
  * etcd needs quadratic time to split a response: minutes of CPU for a delete of 200,000 keys. The
  * watch therefore asks for fragments only after a response was too large, until it has caught up.
@@ -136,12 +137,22 @@ static void compaction_copy(struct standby *s)
 
 /* ---- the watch ---- */
 
+static void mismatch_report(struct standby *s)
+{
+    standby_give_up(s,
+                    "the source was restored: its revision %" PRId64 " differs from the standby's",
+                    s->follow.start_rev);
+}
+
 static int on_overlap(void *arg, uint64_t digest)
 {
     struct standby *s = arg;
     struct follow *f = &s->follow;
-    if (!f->is_verified && digest != f->digest) {
+    if (!f->is_verified && digest != (f->assembler.is_last_only ? f->last_digest : f->digest)) {
         f->mismatch_rev = f->start_rev;
+        if (f->assembler.is_last_only) {
+            mismatch_report(s);
+        }
         return ERR_RPC_HISTORY_DIFFERS;
     }
     f->is_verified = true;
@@ -217,19 +228,18 @@ static void on_watch_done(void *arg, const struct client_status *status)
     }
 }
 
-static void watch_start(struct standby *s, bool has_overlap)
+static void watch_start(struct standby *s, bool is_compacted)
 {
     struct follow *f = &s->follow;
-    if (has_overlap && f->mismatch_rev == f->start_rev) {
-        standby_give_up(
-            s, "the source was restored: its revision %" PRId64 " differs from the standby's",
-            f->start_rev);
+    if (!is_compacted && f->mismatch_rev == f->start_rev) {
+        mismatch_report(s);
         return;
     }
     f->stage = FOLLOW_WATCHING;
-    f->is_verified = !has_overlap;
+    f->is_verified = is_compacted && f->last_digest == 0; /* nothing can be compared */
     f->progress_ms = env_mono_ms(s->env);
     f->assembler = (struct assembler){.overlap_rev = f->start_rev,
+                                      .is_last_only = is_compacted,
                                       .bytes_max = STANDBY_REVISION_BYTES_MAX,
                                       .on_overlap = on_overlap,
                                       .on_revision = on_revision,
@@ -270,7 +280,7 @@ static void on_history_checked(void *arg, const struct client_status *status)
         return;
     }
     if (err == 0 || err == ERR_RPC_COMPACTED) {
-        watch_start(s, err == 0);
+        watch_start(s, err != 0);
     } else {
         call_failed(s, status);
     }
@@ -289,7 +299,7 @@ static void on_revision_checked(void *arg, const struct client_status *status)
     } else if (!source_check(s, &f->header, f->start_rev)) {
         return;
     } else if (f->start_rev == 1 || standby_compact_rev(s) >= f->start_rev) {
-        watch_start(s, false);
+        watch_start(s, true);
     } else {
         check_start(s, f->start_rev - 1, on_history_checked);
     }
@@ -307,14 +317,20 @@ static int digest_add(void *arg, struct backend_rev rev, struct slice record)
     if (wire_kv_decode(record, &kv) != 0) {
         return ERR_CORRUPT;
     }
+    if (kv.key.len == 0) {
+        return 0; /* the record of a revision bump, which is no event */
+    }
+    f->has_delete = f->has_delete || rev.is_tombstone;
     f->digest = assembler_digest(f->digest, rev.is_tombstone, &kv);
+    f->last_digest = f->has_delete ? 0 : assembler_digest(0, false, &kv);
     return 0;
 }
 
 static void digest_run(struct env_job *job)
 {
     struct follow *f = container_of(job, struct follow, job);
-    f->digest = 0;
+    f->digest = f->last_digest = 0;
+    f->has_delete = false;
     f->job_err = backend_view_scan(f->view.view, f->start_rev, digest_add, f);
     backend_view_release(f->view.view);
 }

@@ -46,6 +46,8 @@ struct follow {
     bool is_in_job;
     int job_err;
     uint64_t digest;      /* of the local records at start_rev */
+    uint64_t last_digest; /* of the last of them; 0 if there is none, or has_delete */
+    bool has_delete;
     int64_t mismatch_rev; /* the source's events at this revision differed; or 0 */
     bool is_verified;     /* the source has the same history, as far as this attempt can tell */
     struct client_call *call;
@@ -91,6 +93,9 @@ struct standby {
     struct standby_state state;
     struct env_job save;
     struct client *client; /* NULL: started without --standby-of */
+    /* Each call that the source denies tries several logins, and each login costs it a bcrypt hash. */
+    uint64_t denied_until_ms; /* no call starts before this */
+    uint64_t denied_pause_ms; /* doubles until a read succeeds */
     struct tls_context *tls;
     struct env_job reload;
     uint64_t reload_ms; /* when the TLS files are read again */
@@ -151,7 +156,7 @@ struct client_call *source_watch(struct standby *s, int64_t revision, enum sourc
 struct wire_header source_header(struct slice response);
 /* Returns the ERR_RPC_* code of a status, 0 for success, or another error. */
 int source_error(const struct client_status *status);
-/* Describes a failed call. After a permission error, it also logs in again. */
+/* Describes a failed call. After a denied one, it also logs in again and pauses new calls. */
 void source_failure(struct standby *s, const struct client_status *status,
                     char out[STANDBY_REASON_BYTES]);
 /* Checks the header of a linearizable read that began when the standby had `local_rev`. Returns
@@ -175,9 +180,9 @@ void follow_end(struct standby *s);
 
 /* ---- poll.c ---- */
 
-/* Starts the periodic calls that are due, and ends the reads that have waited too long. */
+/* Starts the periodic calls that are due. */
 void poll_tick(struct standby *s);
-/* Completes the reads whose revision the standby now has. */
+/* Completes the reads whose revision the standby now has, or that have waited too long. */
 void poll_applied(struct standby *s);
 /* Implements backup_upstream.read. */
 void poll_read_for_backup(void *standby, backup_upstream_fn done, void *user);

@@ -22,6 +22,7 @@ static void read_end(struct source_read *r, bool is_reached)
     if (is_reached && r->start_ms > s->poll.current_ms) {
         s->poll.current_ms = r->start_ms;
         s->follow.failure[0] = '\0';
+        s->denied_pause_ms = 0;
     }
     if (r->done != NULL) {
         r->done(r->user, is_reached ? r->header.revision : 0, r->end_ms);
@@ -89,7 +90,8 @@ static void read_start(struct standby *s, struct source_read *r, backup_upstream
 void poll_read_for_backup(void *standby, backup_upstream_fn done, void *user)
 {
     struct standby *s = standby;
-    if (standby_is_running(s) && s->follow.stage != FOLLOW_ENDED) {
+    if (standby_is_running(s) && s->follow.stage != FOLLOW_ENDED &&
+        env_mono_ms(s->env) >= s->denied_until_ms) {
         read_start(s, &s->poll.for_backup, done, user);
     } else {
         done(user, 0, 0);
@@ -151,7 +153,6 @@ void poll_tick(struct standby *s)
 {
     struct poll *p = &s->poll;
     uint64_t now = env_mono_ms(s->env);
-    poll_applied(s);
     if (!p->own.is_busy && now - p->read_ms >= READ_INTERVAL_MS) {
         read_start(s, &p->own, NULL, NULL);
     }

@@ -54,8 +54,18 @@ static int call_failed(struct seed *d, int err, const char *what)
 static int version_check(struct seed *d, struct slice text)
 {
     struct semver v;
-    if (semver_parse(text, &v) == 0 && semver_compare(v, VERSION_MIN) >= 0 && v.major == 3 &&
-        v.minor <= COMPAT_LATEST) {
+    const struct compat_rules *pin = d->member->driver.pin;
+    bool is_supported = semver_parse(text, &v) == 0 && semver_compare(v, VERSION_MIN) >= 0 &&
+                        v.major == 3 && v.minor <= COMPAT_LATEST;
+    if (is_supported && pin != NULL && pin->version.minor > v.minor) {
+        buf_printf(
+            d->error,
+            "the source runs etcd 3.%u, which could not open a backup of version 3.%u. Remove "
+            "--compatibility-version",
+            (unsigned)v.minor, (unsigned)pin->version.minor);
+        return ERR_UNSUPPORTED;
+    }
+    if (is_supported) {
         return 0;
     }
     buf_printf(d->error,
@@ -105,6 +115,22 @@ static int status_check(struct seed *d, struct slice response)
     return err != 0 ? err : quota_check(d, used_bytes);
 }
 
+/* A source without a quorum, or another standby, would serve a snapshot that cannot be followed. */
+static int read_check(struct seed *d)
+{
+    struct buf body = BUF_INIT, response = BUF_INIT;
+    wire_range_req_encode(&body,
+                          &(struct wire_range_req){.key = SLICE_LIT("/"), .count_only = true});
+    const struct client_request range = {.method = source_method_path(SOURCE_RANGE),
+                                         .body = buf_slice(&body),
+                                         .is_read = true,
+                                         .timeout_ms = STANDBY_CALL_MS};
+    int err = client_sync_call(d->standby->client, &d->runner, &range, &response, &d->failure);
+    buf_deinit(&body);
+    buf_deinit(&response);
+    return err == 0 ? 0 : call_failed(d, err, "make a linearizable read on the source");
+}
+
 /* The client uses its endpoints in turn, so this asks each one that is connected. */
 static int source_inspect(struct seed *d)
 {
@@ -124,7 +150,7 @@ static int source_inspect(struct seed *d)
                        : call_failed(d, err, "get the source's status");
     }
     buf_deinit(&response);
-    return err;
+    return err != 0 ? err : read_check(d);
 }
 
 /* ---- the snapshot ---- */

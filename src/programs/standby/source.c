@@ -5,10 +5,11 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/bytes.h"
 #include "standby/internal.h"
 #include "wire/response.h"
 
-enum { PING_TIMEOUT_MS = 5000 };
+enum { PING_TIMEOUT_MS = 5000, DENIED_PAUSE_MS = 1000, DENIED_PAUSE_MAX_MS = 64000 };
 enum { WATCH_CREATE = 1, CREATE_KEY = 1, CREATE_END = 2, CREATE_START = 3, CREATE_FRAGMENT = 8 };
 
 /* The lowest key. As a range end, it selects all keys. */
@@ -118,15 +119,37 @@ int source_error(const struct client_status *status)
     return err != 0 ? err : ERR_NET;
 }
 
+static void denied(struct standby *s, int err)
+{
+    uint64_t now = env_mono_ms(s->env);
+    if (now >= s->denied_until_ms) {
+        s->denied_pause_ms =
+            u64_min(u64_max(2 * s->denied_pause_ms, DENIED_PAUSE_MS), DENIED_PAUSE_MAX_MS);
+        s->denied_until_ms = now + s->denied_pause_ms;
+    }
+    /* Without a token, the source has taken the client certificate's name as the user. */
+    if (err == ERR_RPC_PERMISSION_DENIED) {
+        (void)client_token_renew(s->client);
+    }
+}
+
 void source_failure(struct standby *s, const struct client_status *status,
                     char out[STANDBY_REASON_BYTES])
 {
     struct buf text = BUF_INIT;
+    int err = source_error(status);
     bool is_up = false;
     for (size_t i = 0; i < client_endpoint_count(s->client); i++) {
         is_up = is_up || client_endpoint_at(s->client, i).is_up;
     }
-    if (!is_up && client_last_failure(s->client)[0] != '\0') {
+    if (err == ERR_RPC_INVALID_AUTH_TOKEN || err == ERR_RPC_USER_EMPTY ||
+        err == ERR_RPC_PERMISSION_DENIED) {
+        buf_printf(&text,
+                   "the source rejects the standby's login or user (%s); check --standby-user and "
+                   "CAIRN_STANDBY_PASSWORD, and that the user has the root role",
+                   err_text(err));
+        denied(s, err);
+    } else if (!is_up && client_last_failure(s->client)[0] != '\0') {
         buf_printf(&text, "cannot connect to the source: %s", client_last_failure(s->client));
     } else {
         buf_append_cstr(&text, "a request to the source failed: ");
@@ -134,10 +157,6 @@ void source_failure(struct standby *s, const struct client_status *status,
     }
     (void)snprintf(out, STANDBY_REASON_BYTES, "%s", buf_cstr(&text));
     buf_deinit(&text);
-    /* Without a token, the source has taken the client certificate's name as the user. */
-    if (source_error(status) == ERR_RPC_PERMISSION_DENIED) {
-        (void)client_token_renew(s->client);
-    }
 }
 
 bool source_check(struct standby *s, const struct wire_header *h, int64_t local_rev)

@@ -130,6 +130,7 @@ static enum condition_id condition_of(const struct standby *s)
 void standby_conditions(const struct standby *s, struct condition_set *set)
 {
     const char *problem = problem_of(s);
+    condition_raise_if(set, CONDITION_STANDBY, true);
     if (problem != NULL) {
         condition_raise(set, condition_of(s), "%s", problem);
     }
@@ -161,7 +162,8 @@ static void on_tick(struct env_timer *t)
         standby_stop(s);
         return;
     }
-    if (s->follow.stage != FOLLOW_ENDED) {
+    poll_applied(s);
+    if (s->follow.stage != FOLLOW_ENDED && env_mono_ms(s->env) >= s->denied_until_ms) {
         follow_tick(s);
         poll_tick(s);
     }
@@ -225,6 +227,7 @@ int standby_open(const struct standby_options *o, struct node_config *member, st
     }
     s->follow.stage = has_source && s->state.stopped[0] == '\0' ? FOLLOW_WAITING : FOLLOW_ENDED;
     member->driver.is_standby = true;
+    member->driver.auto_upgrade = false; /* the source's version must be able to open a restore */
     member->service.standby_source = buf_cstr(&s->state.source);
     member->service.compaction = SERVICE_COMPACT_OFF; /* it must never get ahead of the source's */
     member->backup_upstream = &s->upstream;

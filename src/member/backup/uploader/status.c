@@ -136,6 +136,9 @@ static const struct backup_report *find_observer(const struct backup_status *s)
 static void evaluate_lag(struct backup_status *s, bool is_final)
 {
     const struct backup_report *r = s->observer;
+    if (backup_report_has(r, BACKUP_PROBLEM_NOT_FOLLOWING)) {
+        return; /* that is the cause of any lag */
+    }
     uint64_t late_ms = r->interval_ms != 0 ? BACKUP_LATE_INTERVALS * r->interval_ms : OLD_LATE_MS;
     late_ms += is_final || r == s->reports ? 0 : REPORT_AGE_MS;
     if (r->observed.lag_ms > late_ms + STOPPED_MS) {
