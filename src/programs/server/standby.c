@@ -70,6 +70,7 @@ int server_standby_open(struct server_run *r)
     }
     if (err != 0) {
         buf_printf(&r->error, "cannot start the standby: %s", buf_cstr(&reason));
+        os_loop_run_for(r->env, 0); /* the event loop frees the connections to the source */
     }
     r->is_initialized = r->is_initialized || sc->standby != NULL;
     strv_deinit(&endpoints);
