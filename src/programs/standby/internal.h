@@ -95,7 +95,7 @@ struct standby {
     struct client *client; /* NULL: started without --standby-of */
     /* Each call that the source denies tries several logins, and each login costs it a bcrypt hash. */
     uint64_t denied_until_ms; /* no call starts before this */
-    uint64_t denied_pause_ms; /* doubles until a read succeeds */
+    unsigned denials;         /* pauses since a read succeeded */
     struct tls_context *tls;
     struct env_job reload;
     uint64_t reload_ms; /* when the TLS files are read again */
@@ -144,9 +144,6 @@ MUST_USE int standby_state_save(struct env_disk *disk, const char *data_dir,
 MUST_USE int source_open(struct standby *s, const struct standby_options *o, struct buf *error);
 /* Returns the gRPC path of `method`. */
 const char *source_method_path(enum source_method method);
-/* Starts a call. Sets the method and the options that follow from it. */
-struct client_call *source_call(struct standby *s, enum source_method method,
-                                struct client_call_options o);
 /* Starts a linearizable Range of one key at `revision` (0: the newest), which returns no data. */
 struct client_call *source_range(struct standby *s, int64_t revision, struct client_call_options o);
 /* Starts a watch from `revision`. */

@@ -22,7 +22,7 @@ static void read_end(struct source_read *r, bool is_reached)
     if (is_reached && r->start_ms > s->poll.current_ms) {
         s->poll.current_ms = r->start_ms;
         s->follow.failure[0] = '\0';
-        s->denied_pause_ms = 0;
+        s->denials = 0;
     }
     if (r->done != NULL) {
         r->done(r->user, is_reached ? r->header.revision : 0, r->end_ms);

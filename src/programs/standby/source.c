@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/bytes.h"
+#include "base/backoff.h"
 #include "standby/internal.h"
 #include "wire/response.h"
 
@@ -60,8 +60,8 @@ const char *source_method_path(enum source_method method)
     return paths[method];
 }
 
-struct client_call *source_call(struct standby *s, enum source_method method,
-                                struct client_call_options o)
+static struct client_call *source_call(struct standby *s, enum source_method method,
+                                       struct client_call_options o)
 {
     o.method = source_method_path(method);
     o.is_read = true;
@@ -123,9 +123,7 @@ static void denied(struct standby *s, int err)
 {
     uint64_t now = env_mono_ms(s->env);
     if (now >= s->denied_until_ms) {
-        s->denied_pause_ms =
-            u64_min(u64_max(2 * s->denied_pause_ms, DENIED_PAUSE_MS), DENIED_PAUSE_MAX_MS);
-        s->denied_until_ms = now + s->denied_pause_ms;
+        s->denied_until_ms = now + backoff_ms(++s->denials, DENIED_PAUSE_MS, DENIED_PAUSE_MAX_MS);
     }
     /* Without a token, the source has taken the client certificate's name as the user. */
     if (err == ERR_RPC_PERMISSION_DENIED) {

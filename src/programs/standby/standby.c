@@ -197,14 +197,6 @@ static int state_load(struct standby *s, bool has_source, struct buf *error)
     return 0;
 }
 
-static void source_name_set(struct standby *s, const struct strv *endpoints)
-{
-    buf_clear(&s->state.source);
-    for (size_t i = 0; i < endpoints->count; i++) {
-        buf_printf(&s->state.source, "%s%s", i > 0 ? "," : "", endpoints->items[i]);
-    }
-}
-
 int standby_open(const struct standby_options *o, struct node_config *member, struct standby **out,
                  struct buf *error)
 {
@@ -216,7 +208,8 @@ int standby_open(const struct standby_options *o, struct node_config *member, st
     bool has_source = o->endpoints->count > 0;
     int err = o->has_data ? state_load(s, has_source, error) : 0;
     if (err == 0 && has_source) {
-        source_name_set(s, o->endpoints);
+        buf_clear(&s->state.source);
+        strv_join(&s->state.source, o->endpoints, ",");
         err = source_open(s, o, error);
         err = err != 0 || o->has_data ? err : standby_seed(s, o, member, error);
     }

@@ -74,7 +74,7 @@ struct auto_restore {
     struct buf repo_detail;
     uint64_t repo_refresh_ms; /* when they become outdated */
     struct buf restore_error; /* of the last failed restore */
-    uint64_t retry_ms;        /* the current pause after such a failure */
+    unsigned restore_failures;
     uint64_t retry_at_ms;
     struct buf backup_members; /* of an abandoned restore; polled while one of them responds */
     uint64_t nonce;            /* see restore_barrier_status, also for `problem` */

@@ -15,7 +15,7 @@
 
 #include "autopilot/protocol.h"
 #include "backup/auto_restore/internal.h"
-#include "base/bytes.h"
+#include "base/backoff.h"
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "membership/version.h"
@@ -227,8 +227,8 @@ static void peers_describe(const struct auto_restore *ar, struct buf *out)
 static void restore_failed(struct auto_restore *ar)
 {
     ensure(!ar->is_staged);
-    ar->retry_ms = u64_min(u64_max(2 * ar->retry_ms, RESTORE_RETRY_MIN_MS), RESTORE_RETRY_MAX_MS);
-    ar->retry_at_ms = env_mono_ms(ar->env) + ar->retry_ms;
+    ar->retry_at_ms = env_mono_ms(ar->env) + backoff_ms(++ar->restore_failures,
+                                                        RESTORE_RETRY_MIN_MS, RESTORE_RETRY_MAX_MS);
     buf_clear(&ar->restore_error);
     buf_append_slice(&ar->restore_error, buf_slice(ar->error));
     buf_clear(ar->error);
