@@ -23,7 +23,7 @@ ETCD_NAMES ?= yes
 ARCH ?=
 
 .DEFAULT_GOAL := all
-.PHONY: all programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
+.PHONY: all programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-standby sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
 
 help:
 	@sed -n 's/^### \(.*\)/\n\1/p; s/^## /  /p' Makefile | tail -n +2
@@ -128,6 +128,11 @@ sim: all
 sim-join: $(BUILD)/build.ninja
 	@ninja -C $(BUILD) -j $(JOBS) sim/self_replace
 	@$(BUILD)/sim/self_replace $(or $(ARGS),--wipes 1000)
+
+## sim-standby    simulate a standby and its source with 500 seeds: crashes, reseeds, restores, promotions (ARGS="--seed 7 --log")
+sim-standby: $(BUILD)/build.ninja
+	@ninja -C $(BUILD) -j $(JOBS) sim/standby
+	@$(BUILD)/sim/standby $(or $(ARGS),--count 500)
 
 ## sim-marathon   run simulator seeds on all cores for HOURS hours and print how to replay failures; SCENARIO=name,... selects scenarios
 sim-marathon: all

@@ -69,6 +69,7 @@ nav:
       - how-to/self-replacing-members.md
       - how-to/recover-from-quorum-loss.md
       - how-to/restore-lost-cluster.md
+      - how-to/second-site.md
       - how-to/point-in-time-recovery.md
       - how-to/undelete.md
       - how-to/repair-corruption.md
@@ -99,7 +100,9 @@ nav:
       - how-to/authentication.md
       - how-to/audit-log.md
   - Deployment and migration:
+      - how-to/evaluate-with-standby.md
       - how-to/migrate-from-etcd.md
+      - how-to/migrate-through-standby.md
       - how-to/return-to-etcd.md
       - how-to/replace-etcd-image.md
       - how-to/kubeadm.md

@@ -315,9 +315,12 @@ export class Overview {
 
   drawFacts(own, families) {
     const started = sum(families, 'process_start_time_seconds');
+    const lagS = max(families, 'cairn_standby_lag_seconds') ?? null;
+    const lag = lagS === null ? 'unknown' : `${count(max(families, 'cairn_standby_lag_revisions'))} revisions, at most ${span(lagS)}`;
     const facts = [
       ['Cairn version', this.context.version || '–'],
       ['Revision', count(Number(own.header.revision))],
+      ...(families.has('cairn_standby_following') ? [['Standby lag', lag]] : []),
       ['Keys', count(sum(families, 'etcd_debugging_mvcc_keys_total') || 0)],
       ['Watchers', count(sum(families, 'etcd_debugging_mvcc_watcher_total') || 0)],
       ['Raft term', own.raftTerm || own.header.raft_term],

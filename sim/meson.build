@@ -30,4 +30,9 @@ if get_option('tests')
     files('self_replace.c', 'self_replace_checker.c', 'self_replace_machine.c', 'task.c'),
     include_directories: inc, dependencies: [sim_dep, auto_restore_dep, threads_dep])
   test('sim-join', self_replace, args: ['--wipes', '100', '--twice'], suite: 'sim', timeout: 1200)
+
+  # The simulation of a standby. `make sim-standby` runs more seeds.
+  sim_standby = executable('standby', files('standby.c', 'standby_checker.c', 'standby_machine.c', 'task.c'),
+    include_directories: inc, dependencies: [sim_dep, standby_dep, threads_dep])
+  test('sim-standby', sim_standby, args: ['--count', '20', '--twice'], suite: 'sim', timeout: 1200)
 endif

@@ -29,7 +29,7 @@ SETS = {
     'test': ['unit', 'seeds', 'e2e-basic'],
     'rest': ['e2e', 'etcd', 'sim', 'commit-seeds', 'crash', 'check', 'tsan', 'asan-server', 'fuzz'],
     'nightly': ['e2e-nightly', 'interop', 'asan', 'tsan-unit', 'analyze', 'package', 'containers', 'systemd',
-                'corruption', 'backup-model', 'conformance', 'chaos', 'sim-join', 'sim-mutants'],
+                'corruption', 'backup-model', 'conformance', 'chaos', 'sim-join', 'sim-standby', 'sim-mutants'],
 }
 # The end-to-end tests most likely to catch a regression that clients would see. They need neither Go nor a browser.
 BASIC = [f'test/e2e/{name}_test.py' for name in ('kubernetes_runbook', 'single_member', 'watch', 'lease', 'flags')]
@@ -275,7 +275,7 @@ SUITES = {
     'e2e-basic': ('the most important end-to-end tests', lambda r: r.pytest(BASIC, 'not nightly', parallel=4)),
     'e2e': ('the other end-to-end tests', e2e),
     'etcd': ("etcd 3.7 side by side, in mixed clusters and on Cairn's files; the files of Debian's etcd", etcd),
-    'sim': ('simulator seeds 51 to 200, all scenarios, determinism, 100 wipes with --join', lambda r: r.meson('sim')),
+    'sim': ('simulator seeds 51 to 200, all scenarios, determinism, 100 wipes with --join, a standby', lambda r: r.meson('sim')),
     'commit-seeds': ('simulator seeds derived from the commit', commit_seeds),
     'crash': ('crash consistency tests', lambda r: r.meson('crash')),
     'check': ('make check', lambda r: r.make('check', HANG_S)),
@@ -295,7 +295,7 @@ SUITES = {
                    lambda r: r.pytest(['test/containers'], timeout_s=NIGHTLY_HANG_S)),
     'systemd': ('the how-to pages on machines booted with systemd', systemd),
     **{target: (f'make {target}', functools.partial(Runner.make, target=target))
-       for target in ('corruption', 'backup-model', 'conformance', 'chaos', 'sim-join', 'sim-mutants')},
+       for target in ('corruption', 'backup-model', 'conformance', 'chaos', 'sim-join', 'sim-standby', 'sim-mutants')},
 }
 
 

@@ -5,6 +5,7 @@ A copy of the tree is built once. For each mutant, the script applies its edits,
 seeds until one fails: first a scenario that stresses the mutated code, then the random mix. The simulator without
 the mutation must pass the same run. A mutant that the simulator cannot reach names a unit test instead of a scenario.
 A mutant of --join names an invariant from J1 to J5 instead, and sim/self_replace must report that very invariant.
+Likewise for a mutant of the standby, with S1 to S7 and sim/standby.
 
 usage: tools/sim_mutants.py [--dir build-mutants] [--seeds 400] [--jobs n] [--only name,...] [--list]
 """
@@ -373,6 +374,28 @@ MUTANTS = [
     ('join-empty-token', "a peer without a plan counts as one that has staged this machine's token", 'J5',
      [('src/member/backup/auto_restore/bootstrap.c', 'if (slice_equal(ar->peers[i].status.token, token)) {',
        'if (ar->peers[i].status.token.len == 0 || slice_equal(ar->peers[i].status.token, token)) {')]),
+    ('standby-skips-a-revision', 'the standby resumes one revision late, and stores the next one under a wrong number', 'S1',
+     [('src/programs/standby/follow.c', '.overlap_rev = f->start_rev,', '.overlap_rev = f->start_rev + 1,'),
+      ('src/programs/standby/follow.c', 'source_watch(s, f->start_rev,', 'source_watch(s, f->start_rev + 1,'),
+      ('src/programs/standby/follow.c', 'if (!f->is_verified && digest != ', 'if (digest == 1 && digest != '),
+      ('src/store/mvcc/copy_revision.c', 'revision != s->current_rev + 1 || ', 'revision <= s->current_rev || '),
+      ('src/store/mvcc/copy_revision.c', 'if (!event_fits(&e, &before, s->txn_main)) {',
+       'if (e.type == WIRE_EVENT_DELETE && !event_fits(&e, &before, e.kv.mod_revision)) {')]),
+    ('standby-partial-revision', 'a revision of several steps ends after its first step', 'S2',
+     [('src/store/mvcc/copy_revision.c', '        ensure(event_next(events, &w->op, &e));\n        event_apply(s, &e, now_ms);',
+       '        ensure(event_next(events, &w->op, &e));\n        event_apply(s, &e, now_ms);\n'
+       '        w->op = w->is_active && w->keys_left == 0 ? events.len : w->op;')]),
+    ('standby-trusts-the-source', 'the standby neither compares its newest revision nor checks that events fit', 'S3',
+     [('src/programs/standby/follow.c', 'if (!f->is_verified && digest != ', 'if (digest == 1 && digest != '),
+      ('src/store/mvcc/copy_revision.c', 'if (!event_fits(&e, &before, s->txn_main)) {',
+       'if (e.type == WIRE_EVENT_DELETE && !event_fits(&e, &before, s->txn_main)) {')]),
+    ('standby-accepts-writes', "the standby accepts a client's transaction", 'S4',
+     [('src/member/core/request.c', 'return is_maintenance || which', 'return is_maintenance || which == WIRE_INTERNAL_TXN || which')]),
+    ('standby-stays-a-standby', 'a start forgets a switch that was interrupted after the old directory was moved', 'S6',
+     [('src/programs/standby/switch.c', 'if (!is_standby && standby_state_exists(b->disk, b->data_dir, DATA_DIR_MEMBER)) {',
+       'if (!is_standby) {')]),
+    ('standby-without-bump', 'a forced promotion keeps the revision', 'S7',
+     [('src/programs/standby/switch.c', '} else if (w->state.start_rev != 0) {', '} else if (w->state.start_rev < 0) {')]),
 ]
 
 
@@ -428,13 +451,13 @@ def violation_of(exe, plan):
 
 
 def program_of(scenario):
-    return 'self_replace' if re.fullmatch(r'J\d', scenario) else 'simulator'
+    return {'J': 'self_replace', 'S': 'standby'}[scenario[0]] if re.fullmatch(r'[JS]\d', scenario) else 'simulator'
 
 
 def find_failing_run(tree, scenario, seeds, jobs):
     """Returns (run number, arguments, violation) of the first run that fails, or None."""
     exe = str(tree / 'build' / 'sim' / program_of(scenario))
-    if program_of(scenario) == 'self_replace':
+    if program_of(scenario) != 'simulator':
         expected, plans = f'{scenario}:', [['--seed', str(s)] for s in range(1, 1 + seeds)]
     else:
         expected, plans = '', [['--scenario', scenario, '--seed', str(s)] for s in range(1, 1 + seeds // 2)]
@@ -508,7 +531,7 @@ def main():
         code, text = run(['meson', 'setup', 'build', '-Dwerror=false'], tree)
         if code != 0:
             raise SystemExit(text)
-    for program in ('simulator', 'self_replace'):
+    for program in ('simulator', 'self_replace', 'standby'):
         error = build(tree, args.jobs, f'sim/{program}')
         if error is not None:
             raise SystemExit(error)

@@ -36,6 +36,7 @@ import bench_backup  # noqa: E402
 import bench_kube  # noqa: E402
 import bench_size  # noqa: E402
 import bench_space  # noqa: E402
+import bench_standby  # noqa: E402
 import bench_usage  # noqa: E402
 import bench_watch  # noqa: E402
 import reference  # noqa: E402
@@ -509,7 +510,7 @@ def options():
 
 
 def all_names():
-    others = (bench_kube, bench_size, bench_watch, bench_backup, bench_space, bench_abuse, bench_usage)
+    others = (bench_kube, bench_size, bench_watch, bench_backup, bench_space, bench_abuse, bench_usage, bench_standby)
     return [r.name for r in ROWS] + [name for kind in others for name in kind.names()]
 
 
@@ -575,6 +576,8 @@ def main():
             bench_abuse.run(bench, sys.modules[__name__], binaries, abuse_rows)
         if usage_rows:
             bench_usage.run(bench, binaries['cairn'])
+        if chosen_names(args, bench_standby.names()):
+            bench_standby.run(bench, sys.modules[__name__], binaries)
         if args.table:
             pathlib.Path(args.table).write_text(table(bench.results, bench.baseline) + '\n'.join(['', *bench.lines, '']))
     finally:

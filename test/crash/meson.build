@@ -31,6 +31,12 @@ foreach group : ['inside', 'outside', 'cut']
   test('crash-staging-' + group, staging_crash, args: group, suite: 'crash', timeout: 300)
 endforeach
 
+standby_switch_crash = executable('standby_switch_crash', 'standby_switch_crash.c', '../lib/member_fixture.c',
+  include_directories: crash_test_inc, dependencies: [crash_dep, standby_dep])
+foreach group : ['planned', 'forced', 'reseed', 'cut', 'double']
+  test('crash-standby-switch-' + group, standby_switch_crash, args: group, suite: 'crash', timeout: 300)
+endforeach
+
 # A group that is renamed in only one place must not pass without running anything.
 test('crash-unknown-group', member_crash, args: 'no-such-group', suite: 'crash', should_fail: true)
 test('crash-staging-unknown-group', staging_crash, args: 'no-such-group', suite: 'crash',

@@ -362,6 +362,8 @@ def test_keys_of_a_standby(t):
     b.wait("document.querySelector('.keys a').textContent.startsWith('key')")
     b.click('.keys a')
     b.wait_text('value', '.value')
+    b.run("location.hash = ''")
+    b.wait_text('0 revisions, at most')
 
 
 def test_compacted_history(t):

@@ -8,17 +8,11 @@ import time
 
 import pytest
 
-from cairn_test import ROOT, free_port, until
+from cairn_test import free_port, until
 from conditions import expect_cleared, expect_condition
-from operations import BUILT_IN, Run, covers
 from requests_raw import KV, message
-from standby import ROOT_USER, Source, Standby, backup_findings, change_twice, grant, rfc3339, run_faults
-
-PAGE = 'how-to/back-up-existing-etcd.md'
-
-
-def value_of(server, key, *args):
-    return server.ctl('get', key, '--consistency=s', '--print-value-only', *args)[0].strip()
+from standby import (ROOT_USER, Source, Standby, backup_findings, change_twice, grant, granted_ttl, restore_source, rfc3339, run_faults,
+                     value_of)
 
 
 def test_standby_is_a_read_only_copy(t):
@@ -36,20 +30,20 @@ def test_standby_is_a_read_only_copy(t):
     revision = s.assert_equal()[0]
     assert watch.stdout.readline() == 'PUT\n'
     assert s.json('get', '', '--prefix', '--consistency=s')['kvs'] == source.json('get', '', '--prefix')['kvs']
-    assert s.json('lease', 'timetolive', f'{lease:x}')['granted-ttl'] == 3601
+    assert granted_ttl(s, lease) == 600
 
     for command in (['put', 'a', '1'], ['del', 'leased'], ['compaction', '2'], ['lease', 'grant', '5'], ['user', 'add', 'a:b'],
                     ['lease', 'revoke', f'{lease:x}'], ['lease', 'keep-alive', '--once', f'{lease:x}'], ['auth', 'disable'],
                     ['member', 'add', 'x', '--learner', '--peer-urls=http://127.0.0.1:1']):
         error = s.ctl(*command, ok=False)[1]
         assert f'read-only standby; send writes to its source, {s.urls}' in error, (command, error)
-    assert 'use --consistency=s' in s.ctl('get', 'a', ok=False)[1]
     for command in (['defrag'], ['endpoint', 'health'], ['member', 'list'], ['snapshot', 'save', 'copy.db'], ['quota', '--set=1GiB']):
         s.ctl(*command)
     assert s.get('/readyz')[0] == 200
     expect_condition(s, 'standby')
     chained = t.server(name='chained', args=[f'--standby-of={s.url}', '--standby-user=root', '--standby-password=root'])
-    assert chained.start(wait=False).process.wait() == 1 and 'this server is a standby' in chained.log()
+    chained.start()
+    until('a standby of the standby follows', lambda: chained.ctl('get', 'leased', ROOT_USER, ok=False)[0] == 'leased\nv\n')
 
     until('the lease has expired on the source', lambda: f'{seeded:x}' not in source.ctl('lease', 'list')[0])
     time.sleep(2)
@@ -62,6 +56,7 @@ def test_standby_is_a_read_only_copy(t):
     s.stop()
     s.args, s.env = [], {}
     assert s.urls in s.start().ctl('put', 'a', '1', ok=False)[1]
+    assert 'use --consistency=s' in s.ctl('get', 'a', ok=False)[1]
     assert 'without --standby-of' in str(expect_condition(s, 'standby_not_following'))
 
 
@@ -77,7 +72,7 @@ def test_backup_tells_what_the_source_had(t):
     source.ctl('put', 'a', 'before')
     s.catch_up()
     s.ctl('backup', 'wait')
-    assert backup_findings(s) == ({'standby-seeded-state'}, 0)
+    assert backup_findings(s) == (set(), 0)
     time.sleep(3)
     before = time.time()
     time.sleep(3)
@@ -87,7 +82,7 @@ def test_backup_tells_what_the_source_had(t):
     expect_condition(s, 'standby_not_following')
     during = time.time()
     findings, rc = backup_findings(s)
-    assert findings == {'standby-not-following', 'standby-seeded-state'} and rc == 1
+    assert findings == {'standby-not-following'} and rc == 1
     waiting = subprocess.Popen([t.bin('cairnctl'), f'--endpoints={s.endpoint}', 'backup', 'wait'])
     t.processes.append(waiting)
     time.sleep(3)
@@ -120,23 +115,11 @@ def test_last_revisions_are_uploaded_without_the_source(t, is_killed):
     until('the backup is not green', lambda: 'standby-not-following' in backup_findings(s)[0])
 
 
-def restore_source(source, *flags):
-    """Restores old.db in place. The cluster ID stays the same unless the flags change the token."""
-    m, = source.members
-    m.kill()
-    shutil.rmtree(m.data_dir)
-    source.t.run([str(source.t.bin('cairnutl')), 'snapshot', 'restore', 'old.db', f'--name={m.name}', f'--data-dir={m.data_dir}',
-                  f'--initial-cluster={source.initial_cluster()}', f'--initial-advertise-peer-urls={m.peer_url}',
-                  f'--initial-cluster-token={source.token}', *flags])
-    source.start()
-
-
 @pytest.mark.parametrize('writes, flags, reason', [
     (0, [], 'the source was restored: it has revision 2'),
     (2, [], 'its revision 4 differs'),
     (5, [], 'its revision 4 differs'),
-    (0, ['--bump-revision=100', '--mark-compacted'], 'restored with a revision bump'),
-    (5, ['--initial-cluster-token=other'], 'the source was replaced')], ids=['behind', 'level', 'ahead', 'bumped', 'replaced'])
+    (5, ['--initial-cluster-token=other'], 'the source was replaced')], ids=['behind', 'level', 'ahead', 'replaced'])
 def test_restored_source_is_not_followed(t, writes, flags, reason):
     source = Source(t, has_auth=False).create()
     source.ctl('put', 'a', '0')
@@ -175,11 +158,7 @@ def test_compaction_at_the_newest_revision(t):
     source.ctl('compaction', str(s.catch_up()), '--physical')
     s.kill()
     s.start().assert_equal()
-
-    s.stop()
-    source.ctl('put', 'a', '1')
-    source.ctl('compaction', str(source.revision()))
-    assert 'has compacted to revision' in str(expect_condition(s.start(), 'standby_stopped'))
+    assert s.old_directories() == []
 
 
 def test_restored_source_that_compacted_at_the_newest_revision(t):
@@ -253,19 +232,3 @@ def test_refusals_change_nothing(t):
     member.stop()
     assert 'is not a standby, and is never replaced' in Standby(source).refusal()
     assert value_of(member.start(), 'own') == '1' and source.revision() == revision
-
-
-@covers(PAGE)
-def test_how_to(t):
-    r = Run(t, BUILT_IN, names=('m1', 'm4'), has_systemd=True)
-    r.members = ['m1']
-    r.run(r.blocks('get-started/install.md', 1)[0], on=['admin', 'm1', 'm4'], cwd=str(ROOT))
-    r.admin('cairnctl pki init; mkdir -p backups')
-    r.at('m1', 'cairnctl install --join=m1=10.0.0.1 --pki=pki --bootstrap; cairnctl put /registry/one 1')
-    r.at('m4', 'mkdir -p /etc/default source; cp pki/member/ca.crt source; cp pki/admin.pem source/client.crt; '
-               'cp pki/admin.pem source/client.key')
-    *steps, read, restore = r.blocks(PAGE, 5)
-    r.run_all(steps)
-    assert '/registry/one' in r.run(read)
-    r.run(restore)
-    assert json.loads(r.at('m4', 'cairnutl snapshot status -w json snapshot.db')[0])['revision'] >= 2

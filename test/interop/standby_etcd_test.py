@@ -2,7 +2,7 @@
 import pytest
 
 from requests_raw import KV, message
-from standby import ROOT_USER, Source, Standby, change_twice, hash_of, run_faults
+from standby import ROOT_USER, Source, Standby, change_twice, check_state_follows, grant, hash_of, run_faults, value_of
 
 
 def follow(t, version, secs, keys):
@@ -40,6 +40,55 @@ def test_follows_etcd(t):
 @pytest.mark.parametrize('version', ['3.5', '3.7', 'cairn'])
 def test_long_run(t, version):
     follow(t, version, 200, 200_000)
+
+
+VERSIONS = ['3.5', '3.6', pytest.param('3.7', marks=pytest.mark.ci)]
+
+
+@pytest.mark.parametrize('version', VERSIONS)
+def test_state_follows_and_switchover_and_back(t, version):
+    etcd = str(t.reference(version)['etcd'])
+    source = Source(t, size=3, binary=etcd).create()
+    s = check_state_follows(source)
+    source.ctl('compaction', str(s.catch_up() - 5))
+    lease = grant(source.caller(), 800)
+    source.ctl('put', 'last', '1')
+    s.assert_equal()
+    s.ctl('standby', 'promote')
+    assert s.revision() == source.revision() and hash_of(s) == source.hashes()[0]
+    for m in source.members:
+        m.kill()
+    s.ctl('put', 'on-cairn', '1')
+    before = s.revision(), hash_of(s)
+
+    s.stop()
+    s.binary, s.args, s.env = etcd, [], {}
+    s.start()
+    assert (s.revision(), hash_of(s)) == before and value_of(s, 'last') == value_of(s, 'on-cairn') == '1'
+    assert 'TTL(800s)' in s.ctl('lease', 'timetolive', f'{lease:x}')[0]
+    s.ctl('put', 'on-etcd', '1')
+    print(f'{version}: switched over and back at revision {before[0]} with the hash {before[1][0]}')
+
+
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_state_follows_by_itself(t, version):
+    check_state_follows(Source(t, binary=str(t.reference(version)['etcd'])).create(), is_on_request=False)
+
+
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_reseed_and_forced_promotion(t, version):
+    etcd = str(t.reference(version)['etcd'])
+    source = Source(t, binary=etcd).create()
+    s = Standby(source).start()
+    s.stop()
+    source.caller().fill(b'/new/', 1000)
+    source.ctl('compaction', str(source.revision()))
+    s.start(wait=False).assert_equal()
+    source.members[0].kill()
+    s.ctl('standby', 'promote', '--force', '--yes')
+    s.stop()
+    s.binary, s.args, s.env = etcd, [], {}
+    assert len(s.start().json('get', '/new/', '--prefix')['kvs']) == 1000 and s.revision() == 2_000_000_000
 
 
 def test_backlog_above_the_message_limit(t):

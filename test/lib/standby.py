@@ -3,13 +3,13 @@ import datetime
 import json
 import random
 import select
+import shutil
 import socket
 import threading
 import time
 
 from cairn_test import HANG_S, Server, free_port, until
 from cluster import Cluster
-from conditions import active_conditions
 from grpc_client import ConnectionLost, Status
 from requests_raw import KV, Caller, message, op_delete, op_put, op_txn, txn, user
 from watch_stream import fields
@@ -105,8 +105,12 @@ class Standby(Server):
     def revision(self):
         return self.json('get', 'x', '--consistency=s')['header']['revision']
 
-    def is_following(self):
-        return not any(name.startswith('standby_') for name in active_conditions(self))
+    def status(self):
+        """Returns the output of `standby status`, or {} while the server restarts."""
+        return json.loads(self.ctl('standby', 'status', '-w', 'json', ok=False)[0] or '{}')
+
+    def old_directories(self):
+        return sorted(path.name for path in self.data_dir.glob('member.old-*'))
 
     def refusal(self):
         """Starts the standby, which must exit with an error. Returns its last log line."""
@@ -117,7 +121,8 @@ class Standby(Server):
         """Waits until it follows and has the source's revision, which it returns."""
         revision = self.source.revision()
         try:
-            until('the standby has caught up', lambda: self.revision() >= revision and self.is_following(), 3 * HANG_S)
+            until('the standby has caught up', lambda: (s := self.status()).get('revision', 0) >= revision and not (
+                s['problem'] or s['leases_problem'] or s['users_problem']), 3 * HANG_S)
         except AssertionError as e:
             raise AssertionError(f'{e}\n{self.log()[-3000:]}') from None
         return revision
@@ -129,6 +134,7 @@ class Standby(Server):
         theirs, = self.source.hashes([self.source.members[0]])
         until('the standby has compacted', lambda: hash_of(self)[1] == theirs[1])
         assert hash_of(self) == theirs and self.revision() == revision
+        assert self.json('standby', 'verify')['verified_revision'] == revision
         return revision, *theirs
 
     def restore(self, name, *target, utl='cairnutl'):
@@ -152,6 +158,58 @@ def rfc3339(seconds):
 
 def grant(caller, ttl_s):
     return dict(fields(caller.request(LEASE + 'LeaseGrant', message((1, ttl_s)))))[2]
+
+
+def granted_ttl(server, lease):
+    """Returns 0 for an unknown lease."""
+    return server.json('lease', 'timetolive', f'{lease:x}')['granted-ttl']
+
+
+def value_of(server, key, *args):
+    return server.ctl('get', key, '--consistency=s', '--print-value-only', *args)[0].strip()
+
+
+def restore_source(source, *flags):
+    """Restores old.db in place. The cluster ID stays the same unless the flags change the token."""
+    m, = source.members
+    m.kill()
+    shutil.rmtree(m.data_dir)
+    source.t.run([str(source.t.bin('cairnutl')), 'snapshot', 'restore', 'old.db', f'--name={m.name}', f'--data-dir={m.data_dir}',
+                  f'--initial-cluster={source.initial_cluster()}', f'--initial-advertise-peer-urls={m.peer_url}',
+                  f'--initial-cluster-token={source.token}', *flags])
+    source.start()
+
+
+def check_state_follows(source, is_on_request=True):
+    """Checks that lease TTLs, users and linearizable reads follow the source. Returns the standby."""
+    caller = source.caller()
+    caller.add_user(b'alice', (2, b'a', b'b'))
+    caller.add_user(b'bob')
+    ended = grant(caller, 600)
+    s = Standby(source, has_backup=True).start()
+    s.catch_up()
+    reader = user(s.client_port, b'alice')
+    for i in range(300):
+        caller.put(b'a', b'%d' % i)
+        kv = dict(fields(dict(fields(reader.request(KV + 'Range', message((1, b'a')))))[2]))
+        assert kv[5] == b'%d' % i
+
+    used, unused = grant(caller, 7200), grant(caller, 900)
+    caller.request(KV + 'Put', message((1, b'leased'), (3, used)))
+    until('the TTL has arrived', lambda: granted_ttl(s, used) == 7200)
+    source.ctl('lease', 'revoke', f'{ended:x}')
+    source.ctl('user', 'passwd', 'alice', '--interactive=false', input='changed\n')
+    source.ctl('user', 'delete', 'bob')
+    if is_on_request:
+        s.ctl('standby', 'verify')
+    until('leases and users have arrived', lambda: granted_ttl(s, unused) == 900 and granted_ttl(s, ended) == 0 and
+          'bob' not in s.ctl('user', 'list')[0], 3 * HANG_S)
+    assert 'invalid auth token' in reader.outcome(KV + 'Range', message((1, b'a')))[1]
+    assert Server.ctl(s, 'get', 'a', '--user=alice:changed')[0] == 'a\n299\n'
+    assert 'permission denied' in Server.ctl(s, 'get', 'b', '--user=alice:changed', ok=False)[1]
+    assert 'authentication failed' in Server.ctl(s, 'get', 'a', '--user=alice:alice', ok=False)[1]
+    assert s.revision() == source.revision()
+    return s
 
 
 def change_twice(caller, key):

@@ -309,6 +309,8 @@ struct os_exit {
  * that override the environment. The child reads /dev/null and inherits stdout and stderr. Call
  * os_child_wait, or os_child_try_wait on each SIGCHLD. */
 MUST_USE int os_spawn(char *const argv[], const char *const env_extra[], int *out_pid);
+/* Replaces this process with a new run of its program. Returns only on failure. */
+void os_exec_self(char *const argv[]);
 /* Blocks until the child exits, and reaps it. */
 MUST_USE int os_child_wait(int pid, struct os_exit *out);
 /* Reaps the child if it has exited. Returns false if it is still running, or if `pid` is not a

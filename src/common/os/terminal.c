@@ -8,6 +8,7 @@
 #include <signal.h>
 #include <spawn.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <sys/ioctl.h>
 #include <sys/wait.h>
 #include <poll.h>
@@ -164,6 +165,17 @@ static char **environ_with(const char *const extra[])
     }
     out[n] = NULL;
     return out;
+}
+
+void os_exec_self(char *const argv[])
+{
+    /* The original path keeps the process's name. The file may have been moved since. */
+    const char *path = (const char *)getauxval(AT_EXECFN);
+    if (path != NULL) {
+        (void)execv(path, argv);
+    }
+    (void)execv("/proc/self/exe", argv);
+    (void)os_fail();
 }
 
 int os_spawn(char *const argv[], const char *const env_extra[], int *out_pid)

@@ -264,15 +264,17 @@ size_t wire_internal_size(const struct wire_internal *r);
  * order, so the header (100) may precede or follow the request. */
 void wire_internal_encode(const struct wire_internal *r, uint8_t *out);
 
-/* The body of WIRE_INTERNAL_STANDBY: a revision of the standby's source, or a compaction. The
- * events follow the two numbers, so decoding does not scan them. */
+/* The body of WIRE_INTERNAL_STANDBY: one revision, compaction, change of leases or copy of users
+ * from the standby's source. The events come last, so decoding does not scan them. */
 struct wire_standby {
-    int64_t revision;         /* field 1; 0 for a compaction */
+    int64_t revision;         /* field 1; 0 unless it has events */
     int64_t compact_revision; /* field 2 */
+    struct slice leases;      /* field 3: fields 1 with a leasepb.Lease each; TTL 0: it has ended */
+    struct slice users;       /* field 4: from auth_export */
     struct slice events;      /* fields WIRE_WATCH_EVENTS, as in a WatchResponse; not validated */
 };
 
-/* Decodes the body of WIRE_INTERNAL_STANDBY. `events` is a slice into `in`. */
+/* Decodes the body of WIRE_INTERNAL_STANDBY. The slices point into `in`. */
 MUST_USE int wire_standby_decode(struct slice in, struct wire_standby *out);
 /* Appends the body of WIRE_INTERNAL_STANDBY. More events may be appended afterward. */
 void wire_standby_encode(struct buf *out, const struct wire_standby *r);

@@ -4,7 +4,7 @@ protoc_c = find_program('protoc-c')
 proto_sources = []
 proto_headers = []
 foreach name : ['auth', 'authpb', 'backup', 'cluster', 'conditions', 'header', 'health', 'internal', 'join', 'kv',
-    'lease', 'leasepb', 'maintenance', 'membershippb', 'mvccpb', 'top', 'upgrade', 'v3electionpb', 'v3lockpb', 'watch']
+    'lease', 'leasepb', 'maintenance', 'membershippb', 'mvccpb', 'standby', 'top', 'upgrade', 'v3electionpb', 'v3lockpb', 'watch']
   generated = custom_target(name + '_proto', input: meson.project_source_root() / 'api' / name + '.proto',
     output: [name + '.pb-c.c', name + '.pb-c.h'],
     command: [protoc_c, '--proto_path=' + meson.project_source_root() / 'api',

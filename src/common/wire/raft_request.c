@@ -10,9 +10,10 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "wire/field_internal.h"
+#include "wire/watch.h"
 
 enum { INTERNAL_LEGACY_ID = 1, HEADER_ID = 1, HEADER_USERNAME = 2, HEADER_AUTH_REVISION = 3 };
-enum { STANDBY_REVISION = 1, STANDBY_COMPACT_REVISION = 2 };
+enum { STANDBY_REVISION = 1, STANDBY_COMPACT_REVISION = 2, STANDBY_LEASES = 3, STANDBY_USERS = 4 };
 
 static bool is_request_field(uint32_t field)
 {
@@ -114,10 +115,12 @@ int wire_standby_decode(struct slice in, struct wire_standby *out)
 {
     struct wire_standby r = {.events = in};
     struct wire_scan s;
-    for (wire_scan_init(&s, in); wire_scan_next(&s) && s.type == WIRE_VARINT;) {
+    for (wire_scan_init(&s, in); wire_scan_next(&s) && s.field != WIRE_WATCH_EVENTS;) {
         switch (s.field) {
         case STANDBY_REVISION: wire_read_i64(&s, &r.revision); break;
         case STANDBY_COMPACT_REVISION: wire_read_i64(&s, &r.compact_revision); break;
+        case STANDBY_LEASES: wire_read_bytes(&s, &r.leases); break;
+        case STANDBY_USERS: wire_read_bytes(&s, &r.users); break;
         default: return ERR_MALFORMED;
         }
         r.events = slice_make(s.p, (size_t)(s.end - s.p));
@@ -132,6 +135,8 @@ void wire_standby_encode(struct buf *out, const struct wire_standby *r)
 {
     wire_append_u64(out, STANDBY_REVISION, (uint64_t)r->revision);
     wire_append_u64(out, STANDBY_COMPACT_REVISION, (uint64_t)r->compact_revision);
+    wire_append_bytes(out, STANDBY_LEASES, r->leases);
+    wire_append_bytes(out, STANDBY_USERS, r->users);
     buf_append_slice(out, r->events);
 }
 

@@ -60,9 +60,10 @@ static bool is_numbered(const char *name, const char *prefix, const char *suffix
 static bool is_tmp_name(const char *name)
 {
     static const char *const fixed[] = {
-        "tmp.image", "tmp.check", /* copies made for backup */
-        "db.tmp.new",             /* a database being created */
-        "db.tmp.restored",        /* a database being restored */
+        "tmp.image",       "tmp.check", /* copies made for backup */
+        "tmp.source",                   /* a standby's download from its source */
+        "db.tmp.new",                   /* a database being created */
+        "db.tmp.restored",              /* a database being restored */
     };
     for (size_t i = 0; i < ARRAY_LEN(fixed); i++) {
         if (strcmp(name, fixed[i]) == 0) {

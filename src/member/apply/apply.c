@@ -189,6 +189,12 @@ static int run_compaction(struct apply *a, int64_t revision, struct apply_result
 static int run_standby(struct apply *a, uint64_t now_ms, struct apply_result *out)
 {
     const struct wire_standby *r = &a->standby;
+    if (r->users.len > 0) {
+        return auth_replace(a->o.auth, r->users);
+    }
+    if (r->leases.len > 0) {
+        return apply_lease_copy(a, r->leases);
+    }
     return r->revision == 0 ? run_compaction(a, r->compact_revision, out)
                             : mvcc_apply_revision(a->o.store, r->revision, r->events, now_ms);
 }

@@ -56,5 +56,7 @@ int apply_auth_request(struct apply *a, const struct apply_context *ctx, struct 
 int apply_authorize_entry(struct apply *a);
 /* Applies a lease grant, revoke or checkpoint. */
 int apply_lease_request(struct apply *a, uint64_t now_ms, struct buf *body);
+/* Applies wire_standby.leases. Returns a decoding error, which is fatal. */
+MUST_USE int apply_lease_copy(struct apply *a, struct slice leases);
 
 #endif

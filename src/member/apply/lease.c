@@ -63,6 +63,20 @@ static int checkpoint(struct apply *a, uint64_t now_ms)
     return s.err;
 }
 
+int apply_lease_copy(struct apply *a, struct slice leases)
+{
+    struct wire_scan s;
+    for (wire_scan_init(&s, leases); wire_scan_next(&s);) {
+        int64_t id = 0, ttl_s = 0;
+        int err = s.type == WIRE_LEN ? decode_two_varints(s.bytes, &id, &ttl_s) : ERR_MALFORMED;
+        if (err != 0) {
+            return err;
+        }
+        lessor_copy(a->o.lessor, id, ttl_s);
+    }
+    return s.err;
+}
+
 int apply_lease_request(struct apply *a, uint64_t now_ms, struct buf *body)
 {
     ensure(!a->is_v2);

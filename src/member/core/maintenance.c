@@ -37,10 +37,11 @@ static void finish_request(struct core *c, struct core_request *r, int err);
 static void start_hash_kv(struct core *c, struct core_hash *h)
 {
     ensure(h->run == NULL);
-    bool uses_cache = h->is_for_client || c->config.compact_hash_check;
+    bool uses_cache = h->compact_rev == 0 && (h->is_for_client || c->config.compact_hash_check);
     int err = mvcc_hash_begin(state_machine_store(c->machine), h->rev, uses_cache ? &h->hash : NULL,
                               &h->run);
     if (err == 0) {
+        mvcc_hash_assume_compaction(h->run, h->compact_rev);
         list_push_back(&c->maintenance.waiting, &h->req.node);
     } else {
         finish_request(c, &h->req, err == 1 ? 0 : err); /* 1: a compaction's hash, from the cache */

@@ -132,8 +132,9 @@ struct core_read {
 
 struct core_hash {
     struct core_request req;
-    int64_t rev;        /* input, CORE_HASH_KV */
-    bool is_for_client; /* input, CORE_HASH_KV: a compaction's cached hash may be returned */
+    int64_t rev;         /* input, CORE_HASH_KV */
+    bool is_for_client;  /* input, CORE_HASH_KV: a compaction's cached hash may be returned */
+    int64_t compact_rev; /* input, CORE_HASH_KV: see mvcc_hash_assume_compaction; 0: none */
     struct mvcc_hash_value hash; /* output */
     struct mvcc_hash *run;       /* private */
 };
@@ -228,7 +229,8 @@ void core_request_init(struct core_request *r, enum core_kind kind);
  * proposals only read; etcd sends them through Raft to order them after all writes. */
 bool core_request_is_write(struct core_request *r);
 /* Returns 0 if a standby accepts `r`. Otherwise returns ERR_RPC_STANDBY_WRITE, or
- * ERR_RPC_STANDBY_READ for a client's linearizable read of keys, which could be stale. */
+ * ERR_RPC_STANDBY_READ for a client's linearizable read of keys. The service confirms such a read
+ * with the source, and then submits it as serializable. */
 MUST_USE int core_standby_check(struct core_request *r);
 
 /* ---- downcasts; each asserts the kind ---- */

@@ -147,7 +147,12 @@ void service_call_read(struct service_call *sc)
         sc->caller.common_name = copy_into(&sc->credentials, credentials.common_name);
     }
     sc->read.caller = &sc->caller;
-    service_call_submit(sc);
+    if (sc->service->o.standby_source != NULL && sc->req.kind != CORE_BARRIER &&
+        !sc->read.is_serializable) {
+        standby_read_submit(sc);
+    } else {
+        service_call_submit(sc);
+    }
 }
 
 bool service_auth_enabled(const struct service *s)

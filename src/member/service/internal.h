@@ -21,6 +21,7 @@
 #define UPGRADE_SERVICE "cairnpb.Upgrade"
 #define BACKUP_SERVICE "cairnpb.Backup"
 #define SPACE_SERVICE "cairnpb.Space"
+#define STANDBY_SERVICE "cairnpb.Standby"
 #define TOP_SERVICE "cairnpb.Top"
 #define CONDITIONS_SERVICE "cairnpb.Health"
 
@@ -111,6 +112,11 @@ struct service {
         struct env_timer timer;     /* runs while the list is not empty */
         unsigned leaderless_checks; /* consecutive checks that found no leader */
     } leader;
+    struct {
+        struct list in_round; /* core_request.node; the read on the source began after them */
+        struct list waiting;  /* for the next read */
+        size_t count;
+    } standby_reads;
 };
 
 /* Registration of a stream opened with `hasleader`. Embedded in the stream's state, and either
@@ -252,6 +258,11 @@ void backup_register(struct service *s, struct grpc_server *server);
 void space_register(struct service *s, struct grpc_server *server);
 /* Registers cairnpb.Health. */
 void conditions_register(struct service *s, struct grpc_server *server);
+/* Registers cairnpb.Standby. */
+void standby_register(struct service *s, struct grpc_server *server);
+/* Submits a linearizable read of keys once the standby has its source's current revision. A
+ * failure arrives through on_reply, possibly before this function returns. */
+void standby_read_submit(struct service_call *sc);
 /* Registers cairnpb.Top. */
 void top_register(struct service *s, struct grpc_server *server);
 

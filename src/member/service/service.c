@@ -16,6 +16,8 @@ struct service *service_create(const struct service_options *opts)
     list_init(&s->promotions);
     list_init(&s->lease_forwards);
     list_init(&s->health_watches);
+    list_init(&s->standby_reads.in_round);
+    list_init(&s->standby_reads.waiting);
     logins_create(s);
     token_waits_create(s);
     require_leader_init(s);
@@ -54,6 +56,7 @@ void service_register(struct service *s, struct grpc_server *server)
     upgrade_register(s, server);
     backup_register(s, server);
     space_register(s, server);
+    standby_register(s, server);
     top_register(s, server);
     health_register(s, server);
     conditions_register(s, server);

@@ -62,6 +62,24 @@ enum service_compaction {
     SERVICE_COMPACT_REVISION, /* revisions */
 };
 
+enum service_standby_method {
+    SERVICE_STANDBY_STATUS,
+    SERVICE_STANDBY_VERIFY,
+    SERVICE_STANDBY_PROMOTE
+};
+
+/* A standby, or a member that was promoted from one. */
+struct service_standby {
+    /* Starts a linearizable read on the source, and waits until the member has its revision. Calls
+     * `done` once, possibly before returning; a revision of 0 means failure. Never called while
+     * another read is in flight, or after a promotion. */
+    void (*read)(void *arg, void (*done)(void *user, int64_t revision, uint64_t end_ms),
+                 void *user);
+    /* Handles a method of api/standby.proto, and appends its response. */
+    void (*handle)(void *arg, enum service_standby_method method, bool is_forced, struct buf *out);
+    void *arg;
+};
+
 struct service_options {
     struct driver *driver;
     const struct compat_rules *pin; /* --compatibility-version; NULL: not pinned */
@@ -75,8 +93,9 @@ struct service_options {
     enum service_compaction compaction;
     int64_t compaction_retention; /* positive */
     const char *standby_source;   /* named when a standby rejects a write; otherwise NULL */
-    bool client_cert_auth;        /* --client-cert-auth: the common name is the user */
-    unsigned bcrypt_cost;         /* --bcrypt-cost; 0 selects the default */
+    const struct service_standby *standby; /* NULL if the member never was a standby */
+    bool client_cert_auth;                 /* --client-cert-auth: the common name is the user */
+    unsigned bcrypt_cost;                  /* --bcrypt-cost; 0 selects the default */
     /* Appends a cairnpb.BackupStatusResponse (api/backup.proto). Returns false, or is NULL, if
      * backup is not configured. */
     bool (*backup)(void *arg, uint64_t requests, struct buf *out);

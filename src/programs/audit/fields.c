@@ -225,6 +225,8 @@ static const struct row {
     {"Top", NULL, READS, {{0}}},
     {"Space", "SetQuota", CHANGES, {{"quota", FORM_NUMBER, {1}}}},
     {"Space", NULL, READS, {{0}}},
+    {"Standby", "Promote", CHANGES, {{"force", FORM_NUMBER, {1}}}},
+    {"Standby", NULL, READS, {{0}}},
     {"Backup", NULL, READS, {{0}}},
     {"Upgrade", "Status", READS, {{0}}},
 };

@@ -162,6 +162,8 @@ extern const struct cli_cmd ctl_root;
 extern const struct cli_group ctl_groups[];
 extern const struct cli_flag ctl_undelete_flags[];
 extern const struct cli_flag ctl_rollback_flags[];
+/* The subcommands of `standby`. */
+extern const struct cli_cmd ctl_standby_cmds[];
 
 /* The functions below are the cli_cmd.run of their commands and return the exit status. Runs
  * `get`. */

@@ -127,11 +127,9 @@ static void on_done(void *arg, const struct client_status *status)
         return;
     }
     p->row.took_ns = (int64_t)(now_ns(p->health->c) - p->start_ns);
-    /* "Permission denied" also proves that the cluster processed the read. A standby reports its
-     * problems in its status. */
+    /* "Permission denied" also proves that the cluster processed the read. */
     p->row.is_healthy = status->code == GRPC_OK ||
-                        slice_equal_cstr(status->text, err_text(ERR_RPC_PERMISSION_DENIED)) ||
-                        slice_equal_cstr(status->text, err_text(ERR_RPC_STANDBY_READ));
+                        slice_equal_cstr(status->text, err_text(ERR_RPC_PERMISSION_DENIED));
     if (!p->row.is_healthy) {
         ctl_explain_status(p->health->c, p->client, "/etcdserverpb.KV/Range", status, &p->error);
         probe_done(p);

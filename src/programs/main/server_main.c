@@ -467,6 +467,18 @@ static int run(struct program *p, int argc, char **argv)
     return server_run(&p->run);
 }
 
+static int restart(char **argv)
+{
+    struct buf text = BUF_INIT;
+    os_exec_self(argv);
+    buf_append_cstr(&text, "cannot restart with the standby's new data: ");
+    os_append_errno(&text);
+    buf_append_cstr(&text, ". Start the server again.\n");
+    write_and_clear(OS_STDERR, &text);
+    buf_deinit(&text);
+    return RC_ERROR;
+}
+
 static void heap_init(void)
 {
     enum { TRIM_THRESHOLD_BYTES = 32 << 20, MMAP_THRESHOLD_BYTES = 6 << 20 };
@@ -501,6 +513,7 @@ int main(int argc, char **argv)
     if (p.sink != NULL) {
         os_log_sink_destroy(p.sink);
     }
+    bool must_restart = p.run.must_restart && p.signo == 0 && rc == 0;
     server_run_deinit(&p.run);
     mem_free(p.config_file);
     buf_deinit(&p.error);
@@ -508,5 +521,5 @@ int main(int argc, char **argv)
     if (p.signo != 0 && rc == 0 && os_pid() != 1) {
         os_die_by_signal(p.signo);
     }
-    return rc;
+    return must_restart ? restart(argv) : rc;
 }

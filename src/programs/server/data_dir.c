@@ -10,6 +10,7 @@
 #include "os/os.h"
 #include "backup/restore/staging.h"
 #include "server/run.h"
+#include "standby/switch.h"
 
 struct dir_contents {
     const char *dir;
@@ -24,7 +25,8 @@ static int on_entry(void *arg, const char *name)
         n->has_member = true;
     } else if (strcmp(name, "proxy") == 0) {
         n->has_proxy = true;
-    } else if (strcmp(name, RESTORE_STAGING_DIR) != 0) {
+    } else if (strcmp(name, RESTORE_STAGING_DIR) != 0 &&
+               strncmp(name, STANDBY_OLD_PREFIX, strlen(STANDBY_OLD_PREFIX)) != 0) {
         log_warn("found invalid file under data directory", LOG_STR("filename", name),
                  LOG_STR("data-dir", n->dir));
     }

@@ -81,6 +81,7 @@ struct server {
     struct metric_series *alarms[SERVER_KNOWN_MAX];
     size_t alarm_count;
     struct core_quota_set quota; /* the request that applies a reloaded quota flag */
+    bool must_restart;
     bool is_setting_quota;
     int64_t reloaded_quota_bytes; /* the flag at the last reload */
     /* slow requests in the current second */

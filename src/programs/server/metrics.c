@@ -423,6 +423,9 @@ static void collect(void *arg, struct metrics *m)
     collect_leases(s, m);
     server_metrics_collect_peers(s, m);
     backup_agent_collect(s->parts->backup, m);
+    if (s->config.standby != NULL) {
+        standby_collect(s->config.standby, m);
+    }
     collect_cluster_version(s, m);
     collect_process(s, m);
     collect_grpc(s, m);

@@ -419,6 +419,7 @@ int server_run(struct server_run *r)
     }
     r->step = "running";
     os_loop_run(r->env);
+    r->must_restart = server_must_restart(r->server);
     server_destroy(r->server);
     r->server = NULL;
     standby_close(r->config.server.standby);

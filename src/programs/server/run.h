@@ -41,6 +41,7 @@ struct server_run {
     struct server_tls_watch renewal; /* of --pki-dir, until the member opens */
     bool is_initialized;             /* a WAL exists, so the member has run before */
     struct server *server;
+    bool must_restart; /* the caller must execute the program again (server_must_restart) */
 
     /* Private. */
     struct buf error;
@@ -65,7 +66,7 @@ void server_run_stop(struct server_run *r);
  * to do. */
 MUST_USE int server_auto_restore(struct server_run *r);
 
-/* For --standby-of, or the data directory of a standby: seeds the directory if it is empty, and sets
+/* For --standby-of, or the data directory of a standby: completes a reseed or a promotion, seeds an empty directory, and sets
  * config.server.standby. On an error, r->error explains what to do. */
 MUST_USE int server_standby_open(struct server_run *r);
 /* Tells systemd what a long startup step is doing, and extends its start timeout. */

@@ -32,13 +32,20 @@ void server_notify_init(void)
 
 /* ---- node events ---- */
 
+static void on_standby_switched(void *arg)
+{
+    struct server *s = arg;
+    s->must_restart = true;
+    server_stop(s);
+}
+
 static void on_serving(void *arg)
 {
     struct server *s = arg;
     server_notify_init();
     status_notify_start_watchdog(&s->status);
     if (s->config.standby != NULL) {
-        standby_start(s->config.standby, s->member);
+        standby_start(s->config.standby, s->member, on_standby_switched, s);
     }
     s->config.on_ready(s->arg);
 }
@@ -255,6 +262,11 @@ void server_stop(struct server *s)
         standby_stop(s->config.standby);
     }
     node_stop(s->member);
+}
+
+bool server_must_restart(const struct server *s)
+{
+    return s->must_restart;
 }
 
 void server_reload(struct server *s)

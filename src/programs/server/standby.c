@@ -8,6 +8,9 @@
 
 #include "os/os.h"
 #include "server/run.h"
+#include "standby/switch.h"
+
+enum { NS_PER_S = 1000000000 };
 
 static bool has_text(const struct flags *f, enum flag_id id)
 {
@@ -17,8 +20,7 @@ static bool has_text(const struct flags *f, enum flag_id id)
 /* A standby has one member, whose data comes only from its source and is in one directory. */
 static int flags_check(const struct server_run *r, struct buf *error)
 {
-    static const enum flag_id excluded[] = {FLAG_ID_JOIN,          FLAG_ID_RESTORE,
-                                            FLAG_ID_RESTORE_FROM,  FLAG_ID_WAL_DIR,
+    static const enum flag_id excluded[] = {FLAG_ID_RESTORE, FLAG_ID_RESTORE_FROM, FLAG_ID_WAL_DIR,
                                             FLAG_ID_DISCOVERY_SRV, FLAG_ID_DISCOVERY_ENDPOINTS};
     const struct flags *f = r->flags;
     for (size_t i = 0; i < ARRAY_LEN(excluded); i++) {
@@ -33,14 +35,29 @@ static int flags_check(const struct server_run *r, struct buf *error)
         entries += *p == ',';
     }
     if (entries > r->config.advertise_peer_urls.count) {
-        buf_append_cstr(error, "a standby has one member. Remove --initial-cluster");
+        buf_append_cstr(
+            error, "a standby has one member. List only this machine in --join or "
+                   "--initial-cluster. If it was promoted earlier, remove --standby-of instead");
     } else if (strchr(flag_text(f, FLAG_ID_STANDBY_OF), '@') != NULL) {
         buf_append_cstr(error, "a URL contains credentials. Use --standby-user and "
                                "CAIRN_STANDBY_PASSWORD");
+    } else if (flag_int(f, FLAG_ID_STANDBY_VERIFY_INTERVAL) != 0 &&
+               flag_int(f, FLAG_ID_STANDBY_VERIFY_INTERVAL) < NS_PER_S) {
+        buf_append_cstr(error, "--standby-verify-interval must be 0 or at least 1s");
     } else if (has_text(f, FLAG_ID_STANDBY_USER) != has_text(f, FLAG_ID_STANDBY_PASSWORD)) {
         buf_append_cstr(error, "set both --standby-user and CAIRN_STANDBY_PASSWORD, or neither");
     }
     return error->len == 0 ? 0 : ERR_INVALID;
+}
+
+static int switch_finish(struct server_run *r, struct buf *error)
+{
+    const struct restore_staging staging = {r->env->disk, os_append_errno, r->config.data_dir, "",
+                                            false};
+    bool has_switched;
+    int err = standby_switch_finish(&staging, &has_switched, error);
+    r->is_initialized = r->is_initialized || has_switched;
+    return err;
 }
 
 int server_standby_open(struct server_run *r)
@@ -50,6 +67,8 @@ int server_standby_open(struct server_run *r)
     struct strv endpoints = {0};
     struct buf reason = BUF_INIT;
     bool has_source = has_text(f, FLAG_ID_STANDBY_OF);
+    int err = switch_finish(r, &reason);
+    bool is_promoted = standby_state_exists(r->env->disk, r->config.data_dir, DATA_DIR_PROMOTED);
     if (has_source) {
         flag_list(f, FLAG_ID_STANDBY_OF, &endpoints);
     }
@@ -60,19 +79,21 @@ int server_standby_open(struct server_run *r)
                                       .ca = flag_text(f, FLAG_ID_STANDBY_CACERT),
                                       .user = flag_text(f, FLAG_ID_STANDBY_USER),
                                       .password = flag_text(f, FLAG_ID_STANDBY_PASSWORD),
+                                      .verify_interval_s =
+                                          flag_int(f, FLAG_ID_STANDBY_VERIFY_INTERVAL) / NS_PER_S,
                                       .tls = &r->standby_tls,
                                       .has_data = r->is_initialized,
                                       .on_status = server_startup_status};
-    int err = has_source ? flags_check(r, &reason) : 0;
+    err = err == 0 && has_source && !is_promoted ? flags_check(r, &reason) : err;
     err = err != 0 ? err : standby_open(&o, &sc->member, &sc->standby, &reason);
-    if (err == 0 && !has_source && sc->standby != NULL) {
+    if (err == 0 && !has_source && !is_promoted && sc->standby != NULL) {
         err = flags_check(r, &reason);
     }
     if (err != 0) {
         buf_printf(&r->error, "cannot start the standby: %s", buf_cstr(&reason));
         os_loop_run_for(r->env, 0); /* the event loop frees the connections to the source */
     }
-    r->is_initialized = r->is_initialized || sc->standby != NULL;
+    r->is_initialized = r->is_initialized || (sc->standby != NULL && !is_promoted);
     strv_deinit(&endpoints);
     buf_deinit(&reason);
     return err;

@@ -54,6 +54,9 @@ static int event_add(struct assembler *a, struct slice encoded)
         return ERR_TOO_LARGE;
     }
     wire_append_message(&a->body, WIRE_WATCH_EVENTS, encoded);
+    if (e.kv.lease != 0 && a->on_lease != NULL) {
+        a->on_lease(a->arg, &e.kv);
+    }
     return 0;
 }
 

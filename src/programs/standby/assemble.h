@@ -26,6 +26,8 @@ struct assembler {
     int (*on_overlap)(void *arg, uint64_t digest);
     /* `body` is a struct wire_standby, encoded. The callback may take over its memory. */
     int (*on_revision)(void *arg, int64_t revision, struct buf *body);
+    /* Called for each put with a lease, before its revision is complete. May be NULL. */
+    void (*on_lease)(void *arg, const struct wire_kv *kv);
     void *arg;
 
     int64_t complete_rev; /* the last revision that was passed on; 0: none */

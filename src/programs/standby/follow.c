@@ -64,6 +64,24 @@ void follow_retry(struct standby *s, const char *format, ...)
     attempt_end(s, FOLLOW_WAITING);
 }
 
+void follow_suspend(struct standby *s)
+{
+    if (s->follow.stage != FOLLOW_ENDED) {
+        s->follow.retry_ms = UINT64_MAX;
+        attempt_end(s, FOLLOW_WAITING);
+    }
+}
+
+void follow_resume(struct standby *s)
+{
+    s->follow.retry_ms = 0;
+}
+
+bool follow_is_off(const struct standby *s)
+{
+    return s->follow.stage == FOLLOW_ENDED || s->follow.retry_ms == UINT64_MAX;
+}
+
 void follow_end(struct standby *s)
 {
     attempt_end(s, FOLLOW_ENDED);
@@ -156,6 +174,7 @@ static int on_overlap(void *arg, uint64_t digest)
         return ERR_RPC_HISTORY_DIFFERS;
     }
     f->is_verified = true;
+    standby_wake(s);
     compaction_copy(s); /* it may free the space that the next revision needs */
     return 0;
 }
@@ -174,10 +193,10 @@ static void watch_canceled(struct standby *s, const struct wire_watch_resp *r)
     const struct follow *f = &s->follow;
     int64_t newest = f->assembler.complete_rev != 0 ? f->assembler.complete_rev : f->start_rev;
     if (r->compact_revision > newest) {
-        standby_give_up(s,
-                        "the source has compacted to revision %" PRId64
-                        ", past the standby's %" PRId64 ", or was restored with a revision bump",
-                        r->compact_revision, newest);
+        replace_reseed(s,
+                       "the source has compacted to revision %" PRId64
+                       ", past the standby's %" PRId64 ", or was restored with a revision bump",
+                       r->compact_revision, newest);
     } else {
         (void)client_token_renew(s->client); /* a rejected token shows only in this text */
         follow_retry(s, "the source canceled the watch: %.*s", (int)r->cancel_reason.len,
@@ -208,8 +227,8 @@ static void on_watch_response(void *arg, struct slice response)
     }
     err = err != 0 ? err : assembler_add(&f->assembler, response, r.fragment);
     if (err == ERR_TOO_LARGE) {
-        standby_give_up(s, "the source's revision %" PRId64 " is larger than %d MiB",
-                        f->assembler.complete_rev + 1, STANDBY_REVISION_BYTES_MAX >> 20);
+        replace_reseed(s, "the source's revision %" PRId64 " is larger than %d MiB",
+                       f->assembler.complete_rev + 1, STANDBY_REVISION_BYTES_MAX >> 20);
     } else if (err != 0) {
         follow_retry(s, "cannot use the source's events: %s", err_text(err));
     }
@@ -243,6 +262,7 @@ static void watch_start(struct standby *s, bool is_compacted)
                                       .bytes_max = STANDBY_REVISION_BYTES_MAX,
                                       .on_overlap = on_overlap,
                                       .on_revision = on_revision,
+                                      .on_lease = leases_on_put,
                                       .arg = s};
     f->call =
         source_watch(s, f->start_rev, f->oversized_ms != 0 ? WATCH_ALL_IN_FRAGMENTS : WATCH_ALL,

@@ -3,7 +3,8 @@
  * The periodic calls to the source: for its revision, and for its compact revision.
  *
  * A quiet watch proves nothing. Only a linearizable read on the source, whose revision the standby
- * then reaches, shows that it follows. The backup's time marks come from the same reads.
+ * then reaches, shows that it follows. The backup's time marks come from the same reads, and
+ * clients' linearizable reads wait for one.
  */
 #include "standby/internal.h"
 
@@ -15,14 +16,26 @@ enum {
 
 /* ---- the source's revision ---- */
 
+static void current_set(struct standby *s, uint64_t start_ms)
+{
+    if (start_ms > s->poll.current_ms) {
+        s->poll.current_ms = start_ms;
+        s->follow.failure[0] = '\0';
+        s->denials = 0;
+    }
+}
+
+static bool has_reached(const struct standby *s, int64_t revision)
+{
+    return s->follow.is_verified && standby_rev(s) >= revision;
+}
+
 static void read_end(struct source_read *r, bool is_reached)
 {
     struct standby *s = r->standby;
     r->is_busy = false;
-    if (is_reached && r->start_ms > s->poll.current_ms) {
-        s->poll.current_ms = r->start_ms;
-        s->follow.failure[0] = '\0';
-        s->denials = 0;
+    if (is_reached) {
+        current_set(s, r->start_ms);
     }
     if (r->done != NULL) {
         r->done(r->user, is_reached ? r->header.revision : 0, r->end_ms);
@@ -35,9 +48,13 @@ static void read_continue(struct source_read *r)
     if (!r->is_busy || r->call != NULL) {
         return;
     }
-    if (s->follow.is_verified && standby_rev(s) >= r->header.revision) {
+    if (has_reached(s, r->header.revision)) {
         read_end(r, true);
-    } else if (s->follow.stage == FOLLOW_ENDED || env_mono_ms(s->env) - r->start_ms >= READ_MS) {
+    } else if (follow_is_off(s) || env_mono_ms(s->env) - r->start_ms >= READ_MS) {
+        if (s->poll.late_rev == 0) {
+            s->poll.late_rev = r->header.revision;
+            s->poll.late_ms = r->start_ms;
+        }
         read_end(r, false);
     }
 }
@@ -65,7 +82,13 @@ static void on_read_done(void *arg, const struct client_status *status)
         return;
     }
     r->is_busy = true;
-    s->poll.source_rev = r->header.revision;
+    if (r->start_ms >= s->poll.source_ms) {
+        s->poll.source_rev = r->header.revision;
+        s->poll.source_ms = r->start_ms;
+    }
+    if (r == &s->poll.own) {
+        standby_wake(s); /* a reseed or a promotion may wait for it */
+    }
     read_continue(r);
 }
 
@@ -87,21 +110,44 @@ static void read_start(struct standby *s, struct source_read *r, backup_upstream
                                                         .arg = r});
 }
 
-void poll_read_for_backup(void *standby, backup_upstream_fn done, void *user)
+static void read_start_for(struct standby *s, struct source_read *r, backup_upstream_fn done,
+                           void *user)
 {
-    struct standby *s = standby;
-    if (standby_is_running(s) && s->follow.stage != FOLLOW_ENDED &&
+    if (standby_is_running(s) && !follow_is_off(s) && s->state.difference[0] == '\0' &&
         env_mono_ms(s->env) >= s->denied_until_ms) {
-        read_start(s, &s->poll.for_backup, done, user);
+        read_start(s, r, done, user);
     } else {
         done(user, 0, 0);
     }
 }
 
+void poll_read_for_backup(void *standby, backup_upstream_fn done, void *user)
+{
+    read_start_for(standby, &((struct standby *)standby)->poll.for_backup, done, user);
+}
+
+void poll_read_for_clients(void *standby, backup_upstream_fn done, void *user)
+{
+    read_start_for(standby, &((struct standby *)standby)->poll.for_clients, done, user);
+}
+
+bool poll_has_read_after(struct standby *s, uint64_t ms)
+{
+    if (s->poll.source_ms <= ms && s->poll.own.start_ms <= ms) {
+        s->poll.read_ms = 0; /* it is due at the next tick */
+    }
+    return s->poll.source_ms > ms;
+}
+
 void poll_applied(struct standby *s)
 {
+    if (s->poll.late_rev != 0 && has_reached(s, s->poll.late_rev)) {
+        s->poll.late_rev = 0;
+        current_set(s, s->poll.late_ms);
+    }
     read_continue(&s->poll.own);
     read_continue(&s->poll.for_backup);
+    read_continue(&s->poll.for_clients);
 }
 
 /* ---- the source's compact revision ---- */
@@ -153,7 +199,7 @@ void poll_tick(struct standby *s)
 {
     struct poll *p = &s->poll;
     uint64_t now = env_mono_ms(s->env);
-    if (!p->own.is_busy && now - p->read_ms >= READ_INTERVAL_MS) {
+    if (!p->own.is_busy && (p->read_ms == 0 || now - p->read_ms >= READ_INTERVAL_MS)) {
         read_start(s, &p->own, NULL, NULL);
     }
     if (p->compaction_call == NULL && now >= p->compaction_ms) {
@@ -171,7 +217,7 @@ void poll_tick(struct standby *s)
 void poll_end(struct standby *s)
 {
     struct client_call *calls[] = {s->poll.own.call, s->poll.for_backup.call,
-                                   s->poll.compaction_call};
+                                   s->poll.for_clients.call, s->poll.compaction_call};
     ensure(s->follow.stage == FOLLOW_ENDED);
     for (size_t i = 0; i < ARRAY_LEN(calls); i++) {
         if (calls[i] != NULL) {

@@ -7,14 +7,12 @@
  */
 #include <inttypes.h>
 
-#include "backup/restore/staging.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "standby/internal.h"
 
-enum { TOKEN_BYTES = 16, FILE_MODE = 0600, PROGRESS_MS = 1000, PROGRESS_LOG_MS = 10000 };
+enum { PAUSE_MS = 5, PROGRESS_MS = 1000, PROGRESS_LOG_MS = 10000 };
 enum { STATUS_VERSION = 2, STATUS_DB_SIZE = 3, STATUS_DB_SIZE_IN_USE = 9 };
-enum { SNAPSHOT_REMAINING = 2, SNAPSHOT_BLOB = 3 };
 
 /* Earlier releases can drop a delete event at a compaction revision (etcd issue 18089). */
 static const struct semver VERSION_MIN = {3, 5, 16};
@@ -23,29 +21,29 @@ struct seed {
     struct standby *standby;
     const struct standby_options *options;
     const struct node_config *member;
-    struct restore_staging staging;
     struct client_runner runner;
     struct client_error failure; /* of the last call */
-    struct env_file *file;
-    uint64_t bytes; /* downloaded */
     uint64_t status_ms, logged_ms;
-    int write_err;
     struct buf *error;
 };
+
+static const char *advice_for(int err)
+{
+    bool is_denied = err == ERR_RPC_AUTH_FAILED || err == ERR_RPC_USER_EMPTY ||
+                     err == ERR_RPC_PERMISSION_DENIED || err == ERR_RPC_USER_NOT_FOUND;
+    return is_denied ? "The standby needs a user with the root role: set --standby-user and "
+                       "CAIRN_STANDBY_PASSWORD, or use that user's certificate"
+                     : "Check that the source is healthy and reachable, and check "
+                       "--standby-cacert, --standby-cert and --standby-key";
+}
 
 /* Explains the failure of a call, which tried to do `what`. */
 static int call_failed(struct seed *d, int err, const char *what)
 {
     const char *connection = client_last_failure(d->standby->client);
-    bool is_denied = err == ERR_RPC_AUTH_FAILED || err == ERR_RPC_USER_EMPTY ||
-                     err == ERR_RPC_PERMISSION_DENIED || err == ERR_RPC_USER_NOT_FOUND;
     bool is_unreachable = d->failure.is_deadline && connection[0] != '\0';
     buf_printf(d->error, "cannot %s: %s. %s", what,
-               is_unreachable ? connection : buf_cstr(&d->failure.text),
-               is_denied ? "The standby needs a user with the root role: set --standby-user and "
-                           "CAIRN_STANDBY_PASSWORD, or use that user's certificate"
-                         : "Check that the source is healthy and reachable, and check "
-                           "--standby-cacert, --standby-cert and --standby-key");
+               is_unreachable ? connection : buf_cstr(&d->failure.text), advice_for(err));
     return err;
 }
 
@@ -115,7 +113,7 @@ static int status_check(struct seed *d, struct slice response)
     return err != 0 ? err : quota_check(d, used_bytes);
 }
 
-/* A source without a quorum, or another standby, would serve a snapshot that cannot be followed. */
+/* A source without a quorum, or a standby that does not follow, would serve a snapshot that cannot be followed. */
 static int read_check(struct seed *d)
 {
     struct buf body = BUF_INIT, response = BUF_INIT;
@@ -155,125 +153,73 @@ static int source_inspect(struct seed *d)
 
 /* ---- the snapshot ---- */
 
-static void progress_report(struct seed *d, uint64_t remaining)
+static void progress_report(struct seed *d)
 {
+    const struct download *download = &d->standby->download;
     uint64_t now = env_mono_ms(d->standby->env);
     if (now - d->status_ms < PROGRESS_MS) {
         return;
     }
     struct buf text = BUF_INIT;
     buf_printf(&text, "downloading the source's snapshot: %" PRIu64 " of %" PRIu64 " MiB",
-               d->bytes >> 20, (d->bytes + remaining) >> 20);
+               download->bytes >> 20, download->total_bytes >> 20);
     d->options->on_status(NULL, buf_cstr(&text));
     d->status_ms = now;
     if (now - d->logged_ms >= PROGRESS_LOG_MS) {
         d->logged_ms = now;
-        log_info("downloading the source's snapshot", LOG_U64("bytes", d->bytes),
-                 LOG_U64("remaining-bytes", remaining));
+        log_info("downloading the source's snapshot", LOG_U64("bytes", download->bytes),
+                 LOG_U64("remaining-bytes", download->total_bytes - download->bytes));
     }
     buf_deinit(&text);
 }
 
-static int on_chunk(void *arg, struct slice response)
+static int snapshot_download(struct seed *d, const char *path)
 {
-    struct seed *d = arg;
-    struct wire_scan s;
-    uint64_t remaining = 0;
-    for (wire_scan_init(&s, response); d->write_err == 0 && wire_scan_next(&s);) {
-        if (s.field == SNAPSHOT_REMAINING) {
-            remaining = s.number;
-        } else if (s.field == SNAPSHOT_BLOB && s.type == WIRE_LEN && s.bytes.len > 0) {
-            d->write_err = d->file->ops->write_at(d->file, &s.bytes, 1, d->bytes);
-            d->bytes += s.bytes.len;
-        }
+    struct standby *s = d->standby;
+    const struct download *download = &s->download;
+    for (download_start(s, path); download->is_active; download_tick(s)) {
+        d->options->wait.pause(d->options->wait.arg, PAUSE_MS);
+        progress_report(d);
     }
-    progress_report(d, remaining);
-    return d->write_err; /* the snapshot's hash detects a malformed chunk */
-}
-
-static int disk_failed(struct seed *d, int err, const char *path)
-{
-    buf_printf(
-        d->error,
-        "cannot write %s: %s. The seed needs free space for twice the source's database file", path,
-        err_text(err));
-    return err;
-}
-
-static int download(struct seed *d, const char *path)
-{
-    struct env_disk *disk = d->staging.disk;
-    const struct client_request request = {.method = source_method_path(SOURCE_SNAPSHOT),
-                                           .is_read = true};
-    int err = disk->ops->open(disk, path, ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC,
-                              FILE_MODE, &d->file);
-    if (err != 0) {
-        return disk_failed(d, err, path);
+    if (download->err == ERR_NET || download->err == ERR_TIMED_OUT || err_is_rpc(download->err)) {
+        buf_printf(d->error, "cannot download the source's snapshot: %s. %s", download->failure,
+                   advice_for(download->err));
+    } else {
+        buf_append_cstr(d->error, download->failure);
     }
-    err = client_sync_stream(d->standby->client, &d->runner, &request, on_chunk, d, &d->failure);
-    d->file->ops->close(d->file);
-    if (d->write_err != 0) {
-        return disk_failed(d, d->write_err, path);
-    }
-    return err == 0 ? 0 : call_failed(d, err, "download the source's snapshot");
-}
-
-/* The random token gives the standby a cluster ID that no other cluster has. */
-static int build(struct seed *d, const char *path)
-{
-    const struct driver_config *dc = &d->member->driver;
-    struct env_rand *rand = d->standby->env->rand;
-    struct buf token = BUF_INIT;
-    uint8_t random[TOKEN_BYTES];
-    rand->ops->fill(rand, random, sizeof(random));
-    buf_append_hex(&token, slice_make(random, sizeof(random)));
-    struct restore_conf conf =
-        restore_conf_make(d->staging.disk, d->staging.append_errno, dc->pin, dc->name);
-    conf.file = path;
-    conf.initial_cluster = dc->initial_cluster;
-    conf.initial_cluster_token = buf_cstr(&token);
-    conf.initial_advertise_peer_urls = dc->advertise_peer_urls;
-    d->options->on_status(NULL, "building the standby from the source's snapshot");
-    int err = restore_staging_build(&d->staging, &conf, d->error);
-    char *staged = restore_staging_data_dir(&d->staging);
-    if (err == 0) {
-        err = standby_state_save(d->staging.disk, staged, &d->standby->state);
-        err = err == 0 ? 0 : disk_failed(d, err, staged);
-    }
-    mem_free(staged);
-    buf_deinit(&token);
-    return err;
+    return download->err;
 }
 
 static int directory_create(struct seed *d)
 {
+    struct standby_switch *to = &d->standby->replace.to;
     char *path;
-    int err = restore_staging_begin(&d->staging, &path, d->error);
+    replace_prepare(d->standby, 0);
+    int err = restore_staging_begin(&to->staging, &path, d->error);
     if (err != 0) {
         return err;
     }
-    err = download(d, path);
-    err = err != 0 ? err : build(d, path);
-    err = err != 0 ? err : restore_staging_install(&d->staging, d->error);
+    err = snapshot_download(d, path);
+    if (err == 0) {
+        d->options->on_status(NULL, "building the standby from the source's snapshot");
+        to->conf.file = path;
+        err = standby_switch_build(to, d->error);
+    }
+    err = err != 0 ? err : restore_staging_install(&to->staging, d->error);
     if (err != 0) {
         struct buf ignored = BUF_INIT; /* the next start clears it too */
-        (void)!restore_staging_clear(&d->staging, &ignored);
+        (void)!restore_staging_clear(&to->staging, &ignored);
         buf_deinit(&ignored);
     }
     mem_free(path);
     return err;
 }
 
-int standby_seed(struct standby *s, const struct standby_options *o,
-                 const struct node_config *member, struct buf *error)
+int standby_seed(struct standby *s, const struct standby_options *o, struct buf *error)
 {
     struct seed d = {.standby = s,
                      .options = o,
-                     .member = member,
-                     .staging = {.disk = s->env->disk,
-                                 .append_errno = member->host->append_errno,
-                                 .data_dir = s->data_dir,
-                                 .wal_dir = ""},
+                     .member = s->member,
                      .runner = {o->wait.run, o->wait.stop, o->wait.arg},
                      .logged_ms = env_mono_ms(s->env),
                      .error = error};
@@ -282,7 +228,7 @@ int standby_seed(struct standby *s, const struct standby_options *o,
     err = err != 0 ? err : directory_create(&d);
     if (err == 0) {
         log_info("seeded the standby", LOG_HEX("source-cluster-id", s->state.cluster_id),
-                 LOG_U64("bytes", d.bytes));
+                 LOG_U64("bytes", s->download.bytes));
     }
     client_error_deinit(&d.failure);
     return err;

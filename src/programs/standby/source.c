@@ -55,21 +55,76 @@ const char *source_method_path(enum source_method method)
         [SOURCE_WATCH] = "/etcdserverpb.Watch/Watch",
         [SOURCE_STATUS] = "/etcdserverpb.Maintenance/Status",
         [SOURCE_SNAPSHOT] = "/etcdserverpb.Maintenance/Snapshot",
+        [SOURCE_HASH] = "/etcdserverpb.Maintenance/HashKV",
+        [SOURCE_AUTH_STATUS] = "/etcdserverpb.Auth/AuthStatus",
+        [SOURCE_LEASES] = "/etcdserverpb.Lease/LeaseLeases",
+        [SOURCE_LEASE_TTL] = "/etcdserverpb.Lease/LeaseTimeToLive",
     };
     ensure((size_t)method < ARRAY_LEN(paths));
     return paths[method];
 }
 
-static struct client_call *source_call(struct standby *s, enum source_method method,
-                                       struct client_call_options o)
+struct client_call *source_start(struct standby *s, enum source_method method,
+                                 struct client_call_options o)
 {
     o.method = source_method_path(method);
     o.is_read = true;
-    o.is_stream = o.is_client_stream = method == SOURCE_WATCH;
+    o.is_client_stream = method == SOURCE_WATCH;
+    o.is_stream = o.is_client_stream || method == SOURCE_SNAPSHOT;
     o.requires_leader = true;
     struct client_call *call = client_call_start(s->client, &o);
     ensure(call != NULL); /* a small allocation, so failure is fatal */
     return call;
+}
+
+static void on_response(void *call, struct slice response)
+{
+    buf_append_slice(&((struct source_call *)call)->response, response);
+}
+
+static void on_request_done(void *call, const struct client_status *status)
+{
+    struct source_call *c = call;
+    c->call = NULL;
+    if (source_error(status) != 0) {
+        source_failure(c->standby, status, c->failure);
+    } else if (source_header(buf_slice(&c->response)).cluster_id != c->standby->state.cluster_id) {
+        standby_reason(c->failure, "a server in --standby-of belongs to another cluster");
+    }
+    standby_wake(c->standby);
+}
+
+void source_request(struct standby *s, struct source_call *c, enum source_method method,
+                    struct slice body, uint64_t timeout_ms)
+{
+    ensure(c->call == NULL);
+    buf_clear(&c->response);
+    c->standby = s;
+    c->failure[0] = '\0';
+    c->call = source_start(s, method,
+                           (struct client_call_options){.body = body,
+                                                        .timeout_ms = timeout_ms,
+                                                        .on_message = on_response,
+                                                        .on_done = on_request_done,
+                                                        .arg = c});
+}
+
+void source_request_end(struct source_call *c)
+{
+    if (c->call != NULL) {
+        client_call_cancel(c->call);
+    }
+    buf_deinit(&c->response);
+}
+
+uint64_t source_number(const struct source_call *c, uint32_t field)
+{
+    struct wire_scan s;
+    uint64_t number = 0;
+    for (wire_scan_init(&s, buf_slice(&c->response)); wire_scan_next(&s);) {
+        number = s.field == field && s.type == WIRE_VARINT ? s.number : number;
+    }
+    return number;
 }
 
 struct client_call *source_range(struct standby *s, int64_t revision, struct client_call_options o)
@@ -78,7 +133,7 @@ struct client_call *source_range(struct standby *s, int64_t revision, struct cli
     wire_range_req_encode(&body, &(struct wire_range_req){
                                      .key = FIRST_KEY, .revision = revision, .count_only = true});
     o.body = buf_slice(&body);
-    struct client_call *call = source_call(s, SOURCE_RANGE, o);
+    struct client_call *call = source_start(s, SOURCE_RANGE, o);
     buf_deinit(&body);
     return call;
 }
@@ -93,7 +148,7 @@ struct client_call *source_watch(struct standby *s, int64_t revision, enum sourc
     wire_append_u64(&create, CREATE_FRAGMENT, kind == WATCH_ALL_IN_FRAGMENTS);
     wire_append_message(&body, WATCH_CREATE, buf_slice(&create));
     o.body = buf_slice(&body);
-    struct client_call *call = source_call(s, SOURCE_WATCH, o);
+    struct client_call *call = source_start(s, SOURCE_WATCH, o);
     buf_deinit(&create);
     buf_deinit(&body);
     return call;
@@ -161,12 +216,14 @@ bool source_check(struct standby *s, const struct wire_header *h, int64_t local_
 {
     /* A wrong --standby-of looks the same, so this stop is not recorded. */
     if (h->cluster_id != s->state.cluster_id) {
-        follow_retry(s,
-                     "the source was replaced, or --standby-of names another cluster: its ID is "
-                     "%" PRIx64 " instead of %" PRIx64,
-                     h->cluster_id, s->state.cluster_id);
+        standby_reason(s->poll.failure,
+                       "the source was replaced, or --standby-of names another cluster: its ID is "
+                       "%" PRIx64 " instead of %" PRIx64,
+                       h->cluster_id, s->state.cluster_id);
+        follow_retry(s, "%s", s->poll.failure);
         return false;
     }
+    s->state.highest_rev = h->revision > s->state.highest_rev ? h->revision : s->state.highest_rev;
     if (h->revision < local_rev) {
         standby_give_up(
             s, "the source was restored: it has revision %" PRId64 ", and the standby has %" PRId64,

@@ -1,16 +1,17 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The lifecycle and the health of a standby.
+ * The lifecycle of a standby, and the operations that its parts share.
  */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
 #include "base/log.h"
+#include "base/thread_role.h"
 #include "standby/internal.h"
 #include "tls/context.h"
 
-enum { PROBLEM_LOG_MS = 60000, RELOAD_MS = 10000 };
+enum { RELOAD_MS = 10000 };
 
 int64_t standby_rev(const struct standby *s)
 {
@@ -29,6 +30,54 @@ bool standby_is_running(const struct standby *s)
     return s->node != NULL && !s->is_stopping && node_stage(s->node) == NODE_SERVING;
 }
 
+void standby_wake(struct standby *s)
+{
+    if (s->node != NULL && !s->is_stopping) {
+        s->env->exec->ops->timer_start(s->env->exec, &s->tick, 0);
+    }
+}
+
+int64_t standby_wall_ms(const struct standby *s)
+{
+    return s->env->clock->ops->wall_ns(s->env->clock) / 1000000;
+}
+
+void standby_reason(char out[STANDBY_REASON_BYTES], const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(out, STANDBY_REASON_BYTES, format, args);
+    va_end(args);
+}
+
+/* ---- requests to the member ---- */
+
+static void on_reply(struct core_request *r)
+{
+    container_of(r, struct standby_request, as.req)->is_busy = false;
+    standby_wake(r->user);
+}
+
+void standby_submit(struct standby *s, struct standby_request *r)
+{
+    ensure(!r->is_busy);
+    r->is_busy = true;
+    r->as.req.on_reply = on_reply;
+    r->as.req.user = s;
+    driver_submit(s->driver, &r->as.req);
+}
+
+void standby_propose(struct standby *s, struct standby_request *r, const struct wire_standby *entry)
+{
+    struct buf body = BUF_INIT;
+    wire_standby_encode(&body, entry);
+    core_request_init(&r->as.req, CORE_PROPOSE);
+    r->as.proposal.which = WIRE_INTERNAL_STANDBY;
+    r->as.proposal.body = buf_slice(&body);
+    standby_submit(s, r);
+    buf_deinit(&body);
+}
+
 /* ---- jobs ---- */
 
 void standby_job_start(struct standby *s, struct env_job *job)
@@ -45,19 +94,62 @@ void standby_job_end(struct standby *s)
     }
 }
 
-static void save_run(struct env_job *job)
+static void job_run(struct env_job *job)
 {
-    const struct standby *s = container_of(job, struct standby, save);
-    int err = standby_state_save(s->env->disk, s->data_dir, &s->state);
+    struct standby_job *j = container_of(job, struct standby_job, job);
+    unsigned before = thread_role_set(THREAD_ALL); /* no other thread writes to a job's files */
+    j->err = j->run(j->standby, &j->error);
+    (void)thread_role_set(before);
+}
+
+static void save_continue(struct standby *s);
+
+static void job_done(struct env_job *job)
+{
+    struct standby_job *j = container_of(job, struct standby_job, job);
+    j->is_busy = false;
+    save_continue(j->standby);
+    standby_wake(j->standby);
+    standby_job_end(j->standby);
+}
+
+void standby_job_run(struct standby *s, struct standby_job *j,
+                     int (*run)(struct standby *s, struct buf *error))
+{
+    ensure(!j->is_busy);
+    buf_clear(&j->error);
+    j->job = (struct env_job){.run = job_run, .done = job_done};
+    j->standby = s;
+    j->run = run;
+    j->is_busy = true;
+    standby_job_start(s, &j->job);
+}
+
+static int save_run(struct standby *s, struct buf *error)
+{
+    (void)error;
+    int err = standby_state_save(s->env->disk, s->data_dir, &s->saved);
     if (err != 0) {
-        log_error("cannot record that the standby has stopped; a restart checks the source again",
+        log_error("cannot record the standby's state; a restart forgets that it has stopped or "
+                  "differs from its source",
                   LOG_ERR(err));
+    }
+    return err;
+}
+
+static void save_continue(struct standby *s)
+{
+    if (s->is_dirty && !s->save.is_busy) {
+        s->is_dirty = false;
+        s->saved = s->state; /* shares `source`, which never changes */
+        standby_job_run(s, &s->save, save_run);
     }
 }
 
-static void save_done(struct env_job *job)
+void standby_save(struct standby *s)
 {
-    standby_job_end(container_of(job, struct standby, save));
+    s->is_dirty = true;
+    save_continue(s);
 }
 
 void standby_give_up(struct standby *s, const char *format, ...)
@@ -72,8 +164,7 @@ void standby_give_up(struct standby *s, const char *format, ...)
     follow_end(s);
     poll_end(s);
     s->log_ms = 0;
-    s->save = (struct env_job){.run = save_run, .done = save_done};
-    standby_job_start(s, &s->save);
+    standby_save(s);
 }
 
 static void reload_run(struct env_job *job)
@@ -95,64 +186,6 @@ static void reload_done(struct env_job *job)
     standby_job_end(s);
 }
 
-/* ---- health ---- */
-
-/* Returns why the standby does not follow its source, or NULL if it does. */
-static const char *problem_of(const struct standby *s)
-{
-    const struct poll *p = &s->poll;
-    if (s->state.stopped[0] != '\0') {
-        return s->state.stopped;
-    }
-    if (s->client == NULL) {
-        return "it was started without --standby-of";
-    }
-    if (p->current_ms != 0 && env_mono_ms(s->env) - p->current_ms <= STANDBY_CURRENT_MS) {
-        return NULL;
-    }
-    if (p->failure[0] != '\0' || s->follow.failure[0] != '\0') {
-        return p->failure[0] != '\0' ? p->failure : s->follow.failure;
-    }
-    return p->source_rev == 0 ? "it has not reached the source yet" : "it is catching up";
-}
-
-static const char *upstream_problem(void *standby)
-{
-    return problem_of(standby);
-}
-
-static enum condition_id condition_of(const struct standby *s)
-{
-    return s->state.stopped[0] != '\0' ? CONDITION_STANDBY_STOPPED
-                                       : CONDITION_STANDBY_NOT_FOLLOWING;
-}
-
-void standby_conditions(const struct standby *s, struct condition_set *set)
-{
-    const char *problem = problem_of(s);
-    condition_raise_if(set, CONDITION_STANDBY, true);
-    if (problem != NULL) {
-        condition_raise(set, condition_of(s), "%s", problem);
-    }
-}
-
-static void health_log(struct standby *s)
-{
-    const char *problem = problem_of(s);
-    uint64_t now = env_mono_ms(s->env);
-    if (problem == NULL && !s->was_following) {
-        s->log_ms = 0;
-        log_info("the standby follows its source", LOG_I64("revision", standby_rev(s)));
-    } else if (problem != NULL && now >= s->log_ms) {
-        const struct condition *c = &conditions[condition_of(s)];
-        s->log_ms = now + PROBLEM_LOG_MS;
-        log_error(c->summary, LOG_STR("reason", problem), LOG_STR("next", c->action),
-                  LOG_I64("revision", standby_rev(s)),
-                  LOG_I64("source-revision", s->poll.source_rev));
-    }
-    s->was_following = problem == NULL;
-}
-
 /* ---- lifecycle ---- */
 
 static void on_tick(struct env_timer *t)
@@ -162,24 +195,29 @@ static void on_tick(struct env_timer *t)
         standby_stop(s);
         return;
     }
+    s->env->exec->ops->timer_start(s->env->exec, t, STANDBY_TICK_MS);
     poll_applied(s);
     if (s->follow.stage != FOLLOW_ENDED && env_mono_ms(s->env) >= s->denied_until_ms) {
         follow_tick(s);
         poll_tick(s);
     }
+    download_tick(s);
+    leases_tick(s);
+    users_tick(s);
+    verify_tick(s);
     if (s->tls != NULL && env_mono_ms(s->env) >= s->reload_ms) {
         s->reload_ms = UINT64_MAX;
         s->reload = (struct env_job){.run = reload_run, .done = reload_done};
         standby_job_start(s, &s->reload);
     }
-    health_log(s);
-    s->env->exec->ops->timer_start(s->env->exec, t, STANDBY_TICK_MS);
+    status_log(s);
+    replace_tick(s); /* last, because it may stop the member */
 }
 
 /* Returns 0 for a standby's directory, and for an ordinary one that is started as such. */
 static int state_load(struct standby *s, bool has_source, struct buf *error)
 {
-    int err = standby_state_load(s->env->disk, s->data_dir, &s->state);
+    int err = standby_state_load(s->env->disk, s->data_dir, DATA_DIR_STANDBY, &s->state);
     if (err == ERR_NOT_FOUND && has_source) {
         buf_printf(error,
                    "%s holds the data of a member that is not a standby, and is never replaced. "
@@ -197,21 +235,47 @@ static int state_load(struct standby *s, bool has_source, struct buf *error)
     return 0;
 }
 
+/* The file only informs the status, so an error must not stop the member. */
+static void promoted_open(struct standby *s, bool has_source)
+{
+    s->is_promoted = true;
+    s->follow.stage = FOLLOW_ENDED;
+    int err = standby_state_load(s->env->disk, s->data_dir, DATA_DIR_PROMOTED, &s->state);
+    if (err != 0) {
+        log_warn("cannot read member/cairn/promoted", LOG_ERR(err));
+    }
+    if (has_source) {
+        log_warn(
+            "this member was promoted and ignores --standby-of. Remove the flag: with an empty "
+            "data directory, it would become a standby again");
+    }
+}
+
 int standby_open(const struct standby_options *o, struct node_config *member, struct standby **out,
                  struct buf *error)
 {
-    struct standby *s = mem_alloc(sizeof(*s));
-    *s = (struct standby){.env = member->env,
-                          .data_dir = member->driver.data_dir,
-                          .upstream = {poll_read_for_backup, upstream_problem, s},
-                          .tick.fire = on_tick};
+    struct standby *s = mem_zalloc(sizeof(*s));
     bool has_source = o->endpoints->count > 0;
+    s->env = member->env;
+    s->member = member;
+    s->data_dir = member->driver.data_dir;
+    s->upstream =
+        (struct backup_upstream){poll_read_for_backup, status_backup_problem, status_staleness, s};
+    s->service = (struct service_standby){poll_read_for_clients, status_handle, s};
+    s->tick.fire = on_tick;
+    s->verify.interval_s = o->verify_interval_s;
+    if (standby_state_exists(s->env->disk, s->data_dir, DATA_DIR_PROMOTED)) {
+        promoted_open(s, has_source);
+        member->service.standby = &s->service;
+        *out = s;
+        return 0;
+    }
     int err = o->has_data ? state_load(s, has_source, error) : 0;
     if (err == 0 && has_source) {
         buf_clear(&s->state.source);
         strv_join(&s->state.source, o->endpoints, ",");
         err = source_open(s, o, error);
-        err = err != 0 || o->has_data ? err : standby_seed(s, o, member, error);
+        err = err != 0 || o->has_data ? err : standby_seed(s, o, error);
     }
     if (err != 0 || s->state.cluster_id == 0) {
         standby_close(s);
@@ -221,6 +285,7 @@ int standby_open(const struct standby_options *o, struct node_config *member, st
     s->follow.stage = has_source && s->state.stopped[0] == '\0' ? FOLLOW_WAITING : FOLLOW_ENDED;
     member->driver.is_standby = true;
     member->driver.auto_upgrade = false; /* the source's version must be able to open a restore */
+    member->service.standby = &s->service;
     member->service.standby_source = buf_cstr(&s->state.source);
     member->service.compaction = SERVICE_COMPACT_OFF; /* it must never get ahead of the source's */
     member->backup_upstream = &s->upstream;
@@ -228,8 +293,12 @@ int standby_open(const struct standby_options *o, struct node_config *member, st
     return 0;
 }
 
-void standby_start(struct standby *s, struct node *node)
+void standby_start(struct standby *s, struct node *node, void (*on_restart)(void *arg), void *arg)
 {
+    s->on_restart = on_restart;
+    s->restart_arg = arg;
+    s->start_ms = env_mono_ms(s->env);
+    s->env->rand->ops->fill(s->env->rand, &s->start_id, sizeof(s->start_id));
     s->node = node;
     s->driver = node_parts(node)->driver;
     if (s->follow.stage != FOLLOW_ENDED) {
@@ -237,7 +306,9 @@ void standby_start(struct standby *s, struct node *node)
         s->log_ms = env_mono_ms(s->env) + STANDBY_CURRENT_MS;
         (void)client_token_renew(s->client);
     }
-    s->env->exec->ops->timer_start(s->env->exec, &s->tick, 0);
+    if (!s->is_promoted) {
+        standby_wake(s);
+    }
 }
 
 void standby_stop(struct standby *s)
@@ -246,11 +317,20 @@ void standby_stop(struct standby *s)
     s->env->exec->ops->timer_stop(s->env->exec, &s->tick);
     follow_end(s);
     poll_end(s);
+    download_cancel(s);
+    leases_end(s);
+    source_request_end(&s->users.status);
+    source_request_end(&s->verify.call);
+    atomic_store(&s->replace.to.is_canceled, true);
 }
 
 void standby_drain(struct standby *s, void (*on_drained)(void *arg), void *arg)
 {
+    const struct standby_request *view = &s->replace.view;
     standby_stop(s);
+    if (s->replace.stage == PROMOTE_VIEWING && view->as.req.err == 0) {
+        backend_view_release(view->as.view.view);
+    }
     s->on_drained = on_drained;
     s->drained_arg = arg;
     s->job_count++;
@@ -266,6 +346,13 @@ void standby_close(struct standby *s)
     if (s->client != NULL) {
         client_destroy(s->client);
     }
-    buf_deinit(&s->state.source);
+    struct buf *bufs[] = {&s->state.source,         &s->save.error,      &s->leases.job.error,
+                          &s->leases.list.response, &s->users.job.error, &s->users.exported,
+                          &s->replace.job.error,    &s->replace.token};
+    for (size_t i = 0; i < ARRAY_LEN(bufs); i++) {
+        buf_deinit(bufs[i]);
+    }
+    download_deinit(&s->download);
+    mem_free(s->leases.ids);
     mem_free(s);
 }

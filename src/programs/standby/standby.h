@@ -7,7 +7,7 @@
  *
  *     open -> start -> stop -> drain -> close
  *
- * Invariants S1 to S5 are in docs/internals/standby.md.
+ * Invariants S1 to S7 are in docs/internals/standby.md.
  * Thread: main. See test/e2e/standby_test.py; test/unit/standby.
  */
 #ifndef STANDBY_STANDBY_H
@@ -15,6 +15,7 @@
 
 #include "client/dial_tls.h"
 #include "env/wait.h"
+#include "metrics/metrics.h"
 #include "node/node.h"
 
 struct standby;
@@ -28,21 +29,25 @@ struct standby_options {
     const char *ca;
     const char *user; /* "": no login */
     const char *password;
-    struct client_tls *tls; /* zeroed; the caller closes it after destroying the env */
-    bool has_data;          /* the data directory holds a member */
+    int64_t verify_interval_s; /* 0: verify only on request */
+    struct client_tls *tls;    /* zeroed; the caller closes it after destroying the env */
+    bool has_data;             /* the data directory holds a member */
     /* Reports the progress of the seed, about once per second. `arg` is NULL. */
     void (*on_status)(void *arg, const char *text);
 };
 
 /* Prepares `member` for node_open as a standby. An empty data directory is seeded first, which
  * blocks and runs the event loop. Sets *out to NULL if the member is no standby, because there are
- * no endpoints and its directory is an ordinary one.
+ * no endpoints and its directory is an ordinary one. A promoted member ignores the endpoints, and
+ * its *out only reports the status. `member` is borrowed until standby_close. Call
+ * standby_switch_finish first.
  *
  * On an error, the data directory holds what it held before, and `error` describes the remedy. */
 MUST_USE int standby_open(const struct standby_options *o, struct node_config *member,
                           struct standby **out, struct buf *error);
-/* Starts to follow the source. `node` must be serving. */
-void standby_start(struct standby *s, struct node *node);
+/* Starts to follow the source. `node` must be serving. After a reseed or a promotion has been
+ * committed, on_restart(arg) is called once. The caller must then stop the member and start it again. */
+void standby_start(struct standby *s, struct node *node, void (*on_restart)(void *arg), void *arg);
 /* Stops following. Idempotent. */
 void standby_stop(struct standby *s);
 /* Stops following, and calls on_drained(arg) when no job uses the node, possibly before it returns.
@@ -52,5 +57,7 @@ void standby_drain(struct standby *s, void (*on_drained)(void *arg), void *arg);
 void standby_close(struct standby *s);
 /* Raises the standby's health conditions in `set`. */
 void standby_conditions(const struct standby *s, struct condition_set *set);
+/* Sets the standby's metrics in `m`. */
+void standby_collect(const struct standby *s, struct metrics *m);
 
 #endif

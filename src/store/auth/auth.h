@@ -181,6 +181,16 @@ MUST_USE int auth_role_grant(struct auth_store *a, struct slice name, struct sli
 MUST_USE int auth_role_revoke(struct auth_store *a, struct slice name, struct slice key,
                               struct slice range_end);
 
+/* ---- copying to a standby (copy.c) ---- */
+
+/* Appends the users, roles, revision and enabled flag of the database `tx` to `out`, for
+ * auth_replace. Returns ERR_CORRUPT or a read error. Thread: any. */
+MUST_USE int auth_export(struct bolt_tx *tx, struct buf *out);
+/* Replaces the store's contents with the output of auth_export. The revision becomes the exported
+ * one, as an exception to I1. Invalidates the simple tokens of users that were deleted or have
+ * another password. Returns ERR_MALFORMED, and then changes nothing. */
+MUST_USE int auth_replace(struct auth_store *a, struct slice exported);
+
 /* Re-encodes an authpb.Permission as etcd would and appends it to `out`. Fails if `perm` is
  * malformed. */
 MUST_USE int auth_perm_canonicalize(struct slice perm, struct buf *out);

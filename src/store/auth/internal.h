@@ -37,6 +37,10 @@ struct auth_role *auth_role_find(const struct auth_store *a, struct slice name);
 struct auth_account *auth_account_insert(struct auth_store *a, const struct auth_user *u);
 /* Inserts a role whose name is not in use. Takes ownership of the memory that `r` points to. */
 struct auth_role *auth_role_insert(struct auth_store *a, const struct auth_role *r);
+/* Writes a user to the database. */
+void auth_user_put(const struct auth_store *a, const struct auth_user *u);
+/* Writes a role to the database. */
+void auth_role_put(const struct auth_store *a, const struct auth_role *r);
 /* Removes and frees a user. */
 void auth_account_remove(struct auth_store *a, struct auth_account *account);
 /* Removes and frees a role. */

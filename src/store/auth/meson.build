@@ -1,5 +1,5 @@
 auth_lib = static_library('cairn_auth',
-  files('users_roles.c', 'permission_check.c', 'jwt.c', 'jwt_claims.c', 'jwt_key.c', 'jwt_signature.c', 'password.c',
+  files('users_roles.c', 'permission_check.c', 'copy.c', 'jwt.c', 'jwt_claims.c', 'jwt_key.c', 'jwt_signature.c', 'password.c',
     'ranges.c', 'record.c', 'store.c', 'token.c', 'token_spec.c', 'token_table.c'),
   include_directories: inc,
   dependencies: [base_dep, env_dep, wire_dep, schema_dep, crypto_dep, crypt_dep])

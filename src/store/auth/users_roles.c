@@ -18,7 +18,7 @@ static void bump_revision(struct auth_store *a)
     schema_put_auth_revision(a->backend, a->revision);
 }
 
-static void put_user(const struct auth_store *a, const struct auth_user *u)
+void auth_user_put(const struct auth_store *a, const struct auth_user *u)
 {
     struct buf row = BUF_INIT;
     auth_user_encode(u, &row);
@@ -26,7 +26,7 @@ static void put_user(const struct auth_store *a, const struct auth_user *u)
     buf_deinit(&row);
 }
 
-static void put_role(const struct auth_store *a, const struct auth_role *r)
+void auth_role_put(const struct auth_store *a, const struct auth_role *r)
 {
     struct buf row = BUF_INIT;
     auth_role_encode(r, &row);
@@ -155,7 +155,7 @@ int auth_user_add(struct auth_store *a, struct slice name, bool no_password,
             .has_options = true,
             .no_password = no_password,
         };
-        put_user(a, &u);
+        auth_user_put(a, &u);
         (void)auth_account_insert(a, &u);
         bump_revision(a);
     }
@@ -191,7 +191,7 @@ int auth_user_change_password(struct auth_store *a, struct slice name,
     if (err == 0) {
         auth_slice_free(&account->user.password);
         account->user.password = auth_slice_dup(buf_slice(&hash));
-        put_user(a, &account->user);
+        auth_user_put(a, &account->user);
         bump_revision(a);
         invalidate_tokens(a, name);
     }
@@ -210,7 +210,7 @@ int auth_user_grant(struct auth_store *a, struct slice name, struct slice role)
     }
     if (!auth_user_has_role(&account->user, role)) {
         auth_user_role_add(&account->user, role);
-        put_user(a, &account->user);
+        auth_user_put(a, &account->user);
         bump_revision(a);
     }
     return 0;
@@ -229,7 +229,7 @@ int auth_user_revoke(struct auth_store *a, struct slice name, struct slice role)
     if (auth_user_role_remove(&account->user, role) == 0) {
         return ERR_RPC_ROLE_NOT_GRANTED;
     }
-    put_user(a, &account->user);
+    auth_user_put(a, &account->user);
     bump_revision(a);
     return 0;
 }
@@ -260,7 +260,7 @@ int auth_role_add(struct auth_store *a, struct slice name)
         return ERR_RPC_ROLE_EXISTS;
     }
     const struct auth_role r = {.name = auth_slice_dup(name)};
-    put_role(a, &r);
+    auth_role_put(a, &r);
     (void)auth_role_insert(a, &r);
     bump_revision(a);
     return 0;
@@ -280,7 +280,7 @@ int auth_role_delete(struct auth_store *a, struct slice name)
     for (size_t i = 0; i < a->account_count; i++) {
         struct auth_user *u = &a->accounts[i]->user;
         if (auth_user_role_remove(u, name) > 0) {
-            put_user(a, u);
+            auth_user_put(a, u);
         }
     }
     bump_revision(a);
@@ -313,7 +313,7 @@ int auth_role_grant(struct auth_store *a, struct slice name, struct slice perm)
         return ERR_RPC_ROLE_NOT_FOUND;
     }
     auth_role_perm_add(role, &p);
-    put_role(a, role);
+    auth_role_put(a, role);
     bump_revision(a);
     return 0;
 }
@@ -328,7 +328,7 @@ int auth_role_revoke(struct auth_store *a, struct slice name, struct slice key,
     if (auth_role_perm_remove(role, key, range_end) == 0) {
         return ERR_RPC_PERMISSION_NOT_GRANTED;
     }
-    put_role(a, role);
+    auth_role_put(a, role);
     bump_revision(a);
     return 0;
 }

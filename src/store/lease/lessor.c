@@ -443,6 +443,20 @@ int lessor_remove(struct lessor *l, int64_t id)
     return 0;
 }
 
+void lessor_copy(struct lessor *l, int64_t id, int64_t ttl_s)
+{
+    struct lease *lease = lease_find(l, id);
+    ensure(!l->is_primary);
+    if (ttl_s == 0 && lease != NULL && lessor_key_count(l, id) == 0) {
+        ensure(lessor_remove(l, id) == 0);
+    } else if (id != 0 && ttl_s > 0 && ttl_s <= LIMIT_LEASE_TTL_S) {
+        lease = lease != NULL ? lease : lease_add(l, id, ttl_s, 0);
+        lease->ttl_s = ttl_s < l->opts.min_ttl_s ? l->opts.min_ttl_s : ttl_s;
+        lease->remaining_ttl_s = 0;
+        row_put(l, lease);
+    }
+}
+
 void lessor_checkpoint(struct lessor *l, int64_t id, int64_t remaining_ttl_s, bool is_persisted,
                        uint64_t now_ms)
 {

@@ -72,6 +72,9 @@ MUST_USE int lessor_grant(struct lessor *l, int64_t id, int64_t ttl_s, uint64_t 
 /* Removes a lease from memory and from the bucket. Its keys must already be deleted
  * (mvcc_apply_lease_revoke). Returns ERR_RPC_LEASE_NOT_FOUND. */
 MUST_USE int lessor_remove(struct lessor *l, int64_t id);
+/* Creates or changes a lease of a standby, which is never primary, and clears its checkpoint. A
+ * `ttl_s` of 0 removes the lease, unless it has keys. Ignores an invalid ID or TTL. */
+void lessor_copy(struct lessor *l, int64_t id, int64_t ttl_s);
 /* Records the remaining TTL of a lease. Ignores unknown IDs. `is_persisted` also writes it to the
  * bucket; set it if the cluster version is at least 3.6 or the persist flag is on. */
 void lessor_checkpoint(struct lessor *l, int64_t id, int64_t remaining_ttl_s, bool is_persisted,

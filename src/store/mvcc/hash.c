@@ -74,6 +74,15 @@ int mvcc_hash_begin(struct mvcc_store *s, int64_t rev, struct mvcc_hash_value *c
     return 0;
 }
 
+void mvcc_hash_assume_compaction(struct mvcc_hash *h, int64_t compact_rev)
+{
+    ensure(h->key.len == 0 && !h->is_running);
+    if (compact_rev > 0 && compact_rev > h->compact_rev) {
+        h->compact_rev = compact_rev;
+        h->is_collected = false;
+    }
+}
+
 struct mvcc_hash *mvcc_compact_hash_begin(struct mvcc_store *s)
 {
     ensure(mvcc_compact_state(s) == MVCC_COMPACT_HASH);

@@ -49,6 +49,9 @@ enum { MVCC_HASH_STEP_KEYS = 2048 }; /* keys collected per loop iteration, about
  * ERR_RPC_FUTURE_REV. */
 MUST_USE int mvcc_hash_begin(struct mvcc_store *s, int64_t rev, struct mvcc_hash_value *cached,
                              struct mvcc_hash **out);
+/* Makes a hash that has just begun skip what a compaction at `compact_rev` would remove. Has no
+ * effect if the store has compacted further. */
+void mvcc_hash_assume_compaction(struct mvcc_hash *h, int64_t compact_rev);
 /* Starts the hash of the pending compaction. Requires the state MVCC_COMPACT_HASH. */
 struct mvcc_hash *mvcc_compact_hash_begin(struct mvcc_store *s);
 /* Returns true if a compaction to `rev` was applied and its hash is not cached yet. */

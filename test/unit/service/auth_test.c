@@ -255,6 +255,8 @@ static void locally_served_methods_check_credentials(void **state)
         {"/etcdserverpb.KV/Compact", true},
         {"/etcdserverpb.Cluster/MemberRemove", true},
         {"/etcdserverpb.Cluster/MemberPromote", true},
+        {"/cairnpb.Standby/Verify", true},
+        {"/cairnpb.Standby/Promote", true},
         {"/cairnpb.Upgrade/Status", false},
         {"/cairnpb.Health/Status", false},
     };

@@ -58,14 +58,21 @@ static int fail(const struct restore_staging *b, struct buf *error, int err, con
 
 /* ---- inspecting and clearing ---- */
 
-bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan)
+int restore_staging_read_plan(const struct restore_staging *b, struct buf *plan)
 {
     struct paths p;
+    struct env_stat st;
     paths_init(&p, b);
-    bool is_ready = env_exists(b->disk, p.new_db) && !snap_is_placeholder(b->disk, p.new_db) &&
-                    env_read_file(b->disk, p.plan, RESTORE_PLAN_BYTES_MAX, plan) == 0;
+    int err = b->disk->ops->stat(b->disk, p.new_db, &st);
+    err = err == 0 && snap_is_placeholder(b->disk, p.new_db) ? ERR_NOT_FOUND : err;
+    err = err != 0 ? err : env_read_file(b->disk, p.plan, RESTORE_PLAN_BYTES_MAX, plan);
     paths_deinit(&p);
-    return is_ready;
+    return err == ERR_NOT_DIR ? ERR_NOT_FOUND : err;
+}
+
+bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan)
+{
+    return restore_staging_read_plan(b, plan) == 0;
 }
 
 /* Appends the start of a WAL segment, which has the IDs of its member and cluster. */
@@ -175,7 +182,8 @@ int restore_staging_begin(const struct restore_staging *b, char **out_file, stru
         return err;
     }
     paths_init(&p, b);
-    err = remove_empty_member_dir(b, p.member, error); /* fail before gigabytes are downloaded */
+    /* fail before gigabytes are downloaded */
+    err = b->keeps_member ? 0 : remove_empty_member_dir(b, p.member, error);
     if (err == 0) {
         err = env_mkdir_all(b->disk, p.top, DIR_MODE);
         err = err == 0 ? 0 : fail(b, error, err, "create", p.top);

@@ -36,10 +36,14 @@ struct restore_staging {
     void (*append_errno)(struct buf *error); /* as in restore_conf */
     const char *data_dir;
     const char *wal_dir; /* "": inside the data directory */
+    bool keeps_member;   /* begin leaves `member` alone; the caller moves it before install */
 };
 
 /* Returns true if a complete member is staged, and appends its plan to *plan. */
 bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan);
+/* Like restore_staging_is_ready, for a caller that must not take a read error as "no". Returns 0,
+ * ERR_NOT_FOUND if no complete member is staged, or the read error. */
+MUST_USE int restore_staging_read_plan(const struct restore_staging *b, struct buf *plan);
 /* Returns true if a complete member is staged, and the WAL in wal_dir is the copy that an
  * interrupted restore_staging_install made of it. Any other WAL is a member's data. */
 bool restore_staging_owns_wal(const struct restore_staging *b);

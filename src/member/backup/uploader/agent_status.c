@@ -63,7 +63,8 @@ static void add_standby_problems(const struct backup_upstream *upstream, struct 
     if (upstream != NULL) {
         const char *problem = upstream->problem(upstream->arg);
         add_if(r, BACKUP_PROBLEM_NOT_FOLLOWING, problem != NULL ? problem : "");
-        backup_report_add(r, BACKUP_PROBLEM_SEEDED_STATE, SLICE_NULL);
+        const char *staleness = upstream->staleness(upstream->arg);
+        add_if(r, BACKUP_PROBLEM_STALE_STATE, staleness != NULL ? staleness : "");
     }
 }
 
@@ -210,4 +211,13 @@ void backup_agent_collect_status(const struct backup_agent *b, struct metrics *m
         }
     }
     mem_free(s);
+}
+
+struct backup_timeline backup_agent_timeline(const struct backup_agent *b)
+{
+    struct backup_uploader_stats st = {0};
+    if (b->uploader != NULL) {
+        backup_uploader_stats(b->uploader, &st);
+    }
+    return (struct backup_timeline){st.timeline, core_cluster_id(driver_core(b->options.driver))};
 }

@@ -1,0 +1,111 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The simulation of a standby and its source (docs/internals/standby.md), a program of its own.
+ *
+ *     standby.c          the command line, the phases of a run, the faults and the source's writes
+ *     standby_machine.c  runs the production startup and the member on a simulated host
+ *     standby_checker.c  invariants S1 to S4, S6 and S7
+ *
+ * Thread: single-threaded; the seed blocks, so it runs as a task (sim/task.h).
+ */
+#ifndef SIM_STANDBY_H
+#define SIM_STANDBY_H
+
+#include "base/prng.h"
+#include "sim/sim.h"
+#include "standby/internal.h"
+
+enum { SITE_KEYS = 16, SITE_REVISIONS_MAX = 8192 };
+
+/* One server process. After a crash it shuts down on a retired host, and is then freed. */
+struct site_process {
+    struct site *site;
+    struct sim_host *host;
+    struct node_config config;
+    struct client_tls tls;
+    struct sim_task *task; /* while the startup runs */
+    int err;
+    struct buf error;
+    struct standby *standby; /* NULL on the source */
+    struct node *node;
+    bool is_started, is_drained, is_retired;
+    bool is_reading;  /* a linearizable read is in flight */
+    int64_t read_rev; /* the source's when it began */
+};
+
+struct site {
+    struct site_run *run;
+    const char *name;
+    struct sim_host *host;
+    struct site_process *process; /* NULL while the machine is down */
+    uint64_t start_ms;            /* when it starts again */
+    int64_t checked_rev;
+};
+
+struct site_totals {
+    uint64_t revisions, reads, crashes, partitions, reseeds, restores, planned, forced;
+};
+
+struct site_key {
+    int64_t mod_rev, create_rev, version; /* 0: the key does not exist */
+    uint32_t len;
+};
+
+struct site_run {
+    uint64_t seed;
+    struct sim *sim;
+    struct prng prng;
+    struct site_totals *totals;
+    uint64_t disk_max_ns;
+    uint64_t hash; /* of all steps */
+    struct site source, standby;
+    struct site_process *retired[SIM_HOSTS_MAX];
+    size_t retired_count;
+
+    bool has_faults, has_writes;
+    bool is_plain; /* every revision has a put with a unique value, and none is compacted */
+    uint64_t fault_ms, write_ms;
+    uint64_t write_count;
+
+    /* The checker's state. */
+    struct site_key history[SITE_REVISIONS_MAX][SITE_KEYS]; /* the source's, by revision */
+    int64_t history_rev;
+    int64_t frozen_rev; /* the standby's when the source was restored; or 0 */
+    int64_t served_rev; /* the highest that the standby has had */
+    bool was_promoted;
+};
+
+/* ---- standby.c ---- */
+
+/* Returns the simulated time. */
+uint64_t site_now_ms(const struct site_run *r);
+/* Returns a random number from `min` to `max`, inclusive. */
+uint64_t site_draw(struct site_run *r, uint64_t min, uint64_t max);
+/* Prints an event if --log is set. */
+PRINTF_LIKE(1, 2) void site_trace(const char *format, ...);
+/* Prints the violation and the command that replays it, and exits. */
+PRINTF_LIKE(1, 2) _Noreturn void site_fail(const char *format, ...);
+/* Returns the name of key `i`. */
+struct slice site_key_name(size_t i);
+
+/* ---- standby_machine.c ---- */
+
+/* Starts the machines that are due, and frees processes that have ended. Call it after every step. */
+void sites_poll(struct site_run *r);
+/* Kills the process, if there is one, or cuts the power. The machine starts after `down_ms`. */
+void site_crash(struct site *m, bool is_power_loss, uint64_t down_ms);
+/* Returns the core of the machine's member, or NULL if no member runs. */
+struct core *site_core(const struct site *m);
+/* Returns true if the machine's member serves clients. */
+bool site_is_serving(const struct site *m);
+
+/* ---- standby_checker.c ---- */
+
+/* Records the source's new revisions, and checks the standby's. Call it after every step. */
+void sites_check(struct site_run *r);
+/* Starts a linearizable read on the standby, which must then have the source's revision. */
+void site_read(struct site_run *r);
+/* Proposes an encoded request of type `which`. A standby must reject it (S4). */
+void site_propose(struct site *m, uint32_t which, struct slice body);
+
+#endif

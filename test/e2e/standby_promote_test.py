@@ -1,0 +1,143 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests the promotion and the reseed of a standby, with Cairn as the source."""
+import os
+import time
+
+import pytest
+
+from cairn_test import Server, until
+from conditions import active_conditions, expect_condition
+from standby import ROOT_USER, Load, Source, Standby, backup_findings, grant, granted_ttl, hash_of, restore_source, value_of
+
+
+def test_planned(t):
+    source = Source(t).create()
+    s = Standby(source, has_backup=True).start()
+    s.ctl('quota', '--set=3GiB')
+    with Load(source, seed=1):
+        assert 'the source still takes writes' in s.ctl('standby', 'promote', ok=False)[1]
+    assert 'read-only standby' in s.ctl('put', 'a', '1', ok=False)[1]
+    s.ctl('backup', 'wait')
+
+    lease = grant(source.caller(), 500)
+    source.caller().add_user(b'alice', (2, b'a', b'b'))
+    source.ctl('put', 'a', 'last')
+    pid = s.process.pid
+    # The load's short leases may still expire.
+    until('the promotion', lambda: s.ctl('standby', 'promote', ok=False)[2] == 0)
+    status = s.status()
+    assert (status['promoted'], status['last_revision'], status['start_revision']) == (True, source.revision(), 0)
+    assert hash_of(s) == source.hashes()[0] and granted_ttl(s, lease) == 500
+    assert s.process.poll() is None and s.process.pid == pid and len(s.old_directories()) == 1
+    assert s.json('quota')['quota_bytes'] == 3 << 30 and not any(name.startswith('standby') for name in active_conditions(s))
+    Server.ctl(s, 'put', 'a', 'promoted', '--user=alice:alice')
+    assert 'tolerates no failure' in s.ctl('standby', 'promote')[0]
+
+    # The leftover flag has no effect, and the backup continues on a child timeline.
+    source.ctl('put', 'a', 'source')
+    s.kill()
+    s.start().ctl('put', 'b', '1')
+    s.ctl('backup', 'wait')
+    assert value_of(s, 'a') == 'promoted' and 'ignores --standby-of' in s.log()
+    assert backup_findings(s) == (set(), 0)
+    assert value_of(s.restore('restored').start(), 'a', ROOT_USER) == 'promoted'
+
+
+def test_forced(t):
+    source = Source(t, has_auth=False).create()
+    s = Standby(source, has_backup=True).start()
+    source.ctl('put', 'a', 'kept')
+    source.ctl('put', 'leased', 'v', f'--lease={grant(source.caller(), 10):x}')
+    revision = s.catch_up()
+    s.ctl('backup', 'wait')
+    source.cut()
+    source.ctl('put', 'a', 'lost')
+    source.members[0].kill()
+    assert 'add --force' in s.ctl('standby', 'promote', ok=False)[1]
+    assert 'not confirmed' in s.ctl('standby', 'promote', '--force', input='y\n', ok=False)[1] and not s.status()['promoted']
+
+    out, err, _ = s.ctl('standby', 'promote', '--force', input='promote\n')
+    last = s.status()['last_revision']
+    assert last >= revision and f'after revision {last}' in err and f'source is {last}.' in out, (out, err)
+    assert s.revision() >= 2_000_000_000 and value_of(s, 'a') == 'kept'
+    assert 'compacted' in s.ctl('watch', 'a', f'--rev={revision + 2}', ok=False)[1]
+    s.ctl('lease', 'grant', '5')
+    s.ctl('put', 'a', 'new')
+    s.ctl('backup', 'wait')
+    assert backup_findings(s) == (set(), 0) and value_of(s.restore('restored').start(), 'a') == 'new'
+
+    other = t.server(name='other')
+    peer = f'http://127.0.0.1:{other.peer_port}'
+    s.ctl('member', 'add', 'other', '--learner', f'--peer-urls={peer}')
+    other.args = ['--initial-cluster-state=existing', f'--initial-cluster=standby=http://127.0.0.1:{s.peer_port},other={peer}']
+    other.start(wait=False)
+    until('the learner has the data', lambda: other.ctl('get', 'a', '--consistency=s', ok=False)[0] == 'a\nnew\n')
+
+
+def test_failed_promotion_resumes_following(t):
+    source = Source(t, has_auth=False).create()
+    s = Standby(source).start()
+    s.catch_up()
+    (s.data_dir / 'member.new/foreign').mkdir(parents=True)
+    assert 'unexpected file foreign' in s.ctl('standby', 'promote', '--force', '--yes', ok=False)[1]
+    s.assert_equal()
+
+
+def fall_behind(source, s, value):
+    s.stop()
+    source.ctl('put', 'a', 'skipped')
+    source.ctl('put', 'a', value)
+    source.ctl('compaction', str(source.revision()))
+
+
+def test_reseed(t):
+    source = Source(t).create()
+    s = Standby(source, has_backup=True).start()
+    source.ctl('put', 'a', 'old')
+    revision = s.catch_up()
+    s.ctl('backup', 'wait')
+
+    # It serves the old state until it can reseed.
+    fall_behind(source, s, 'new')
+    (s.data_dir / 'member.new/foreign').mkdir(parents=True)
+    s.start()
+    until('the reseed has failed', lambda: 'the reseed failed: unexpected file' in s.status()['problem'])
+    assert 'has compacted to revision' in str(expect_condition(s, 'standby_not_following')) and value_of(s, 'a') == 'old'
+    (s.data_dir / 'member.new/foreign').rmdir()
+    s.assert_equal()
+    s.ctl('backup', 'wait')
+    assert s.old_directories() == [f'member.old-{revision}'] and backup_findings(s) == (set(), 0)
+    assert value_of(s.restore('latest').start(), 'a', ROOT_USER) == 'new'
+    assert value_of(s.restore('before', '--timeline=1').start(), 'a', ROOT_USER) == 'old'
+
+    # Old directories stay for a day, and the newest stays.
+    (s.data_dir / 'member.old-mine').mkdir()
+    for value in ('second', 'third'):
+        for age_h, path in enumerate(sorted(s.data_dir.glob('member.old-*/cairn/retired'), key=os.path.getmtime, reverse=True)):
+            os.utime(path, (time.time() - (30 + age_h) * 3600,) * 2)
+        fall_behind(source, s, value)
+        s.start(wait=False).catch_up()
+        assert len(s.old_directories()) == 3 and value_of(s, 'a') == value
+    assert f'member.old-{revision}' not in s.old_directories() and 'member.old-mine' in s.old_directories()
+
+
+@pytest.mark.parametrize('is_promoted', [False, True], ids=['reseeded', 'promoted'])
+def test_source_restored_with_a_revision_bump(t, is_promoted):
+    source = Source(t, has_auth=False).create()
+    source.ctl('snapshot', 'save', 'old.db')
+    s = Standby(source).start()
+    source.ctl('put', 'a', 'old')
+    revision = s.catch_up()
+    s.stop()
+    restore_source(source, '--bump-revision=5000000000', '--mark-compacted')
+    if not is_promoted:
+        s.start(wait=False).assert_equal()
+        assert value_of(s, 'a') == '' and s.old_directories() == [f'member.old-{revision}']
+        return
+    (s.data_dir / 'member/snap/tmp.source/file').mkdir(parents=True)
+    s.start()
+    until('the reseed has failed', lambda: 'the reseed failed' in s.status()['problem'])
+    source.members[0].kill()
+    s.stop()
+    s.start().ctl('standby', 'promote', '--force', '--yes')
+    assert value_of(s, 'a') == 'old' and s.revision() > 6_000_000_000

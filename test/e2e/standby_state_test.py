@@ -1,0 +1,133 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests a standby's status, verification, leases, users and linearizable reads, with Cairn as the source."""
+import json
+import re
+
+from cairn_test import Server, until
+from conditions import expect_cleared, expect_condition
+from requests_raw import KV, Caller, message
+from standby import (LEASE, ROOT_USER, Load, Source, Standby, backup_findings, check_state_follows, grant, granted_ttl, restore_source,
+                     value_of)
+
+
+def metric(s, name):
+    found = re.search(rf'^cairn_standby_{name}{{.*}} (.*)$', s.get('/metrics')[1], re.M)
+    return found and float(found[1])
+
+
+def test_state_follows_and_is_backed_up(t):
+    s = check_state_follows(Source(t).create())
+    lease = s.json('get', 'leased')['kvs'][0]['lease']
+    s.ctl('backup', 'wait')
+    s.kill()
+    assert granted_ttl(s.start(), lease) == 7200
+    restored = s.restore('restored').start()
+    assert restored.ctl('get', 'a', '--user=alice:changed')[0] == 'a\n299\n'
+    assert 'TTL(7200s)' in restored.ctl('lease', 'timetolive', f'{lease:x}', ROOT_USER)[0]
+    for command in ('verify', 'promote'):
+        assert 'permission denied' in Server.ctl(s, 'standby', command, '--user=alice:changed', ok=False)[1]
+    assert 'not a standby' in restored.ctl('standby', 'status', ROOT_USER, ok=False)[1]
+
+
+def test_every_output_shows_an_outage(t):
+    source = Source(t, has_auth=False).create()
+    s = Standby(source, args=['--standby-verify-interval=1s']).start()
+    revision = s.catch_up()
+    until('a scheduled verification', lambda: s.status()['verified_revision'] == revision)
+    out = s.ctl('standby', 'status')[0]
+    assert 'following     yes' in out and '0 revisions, at most' in out, out
+    assert (metric(s, 'following'), metric(s, 'lag_revisions')) == (1, 0) and metric(s, 'verified_timestamp_seconds') > 0
+    assert 'its lag is 0 revisions' in str(expect_condition(s, 'standby'))
+
+    source.cut()
+    source.ctl('put', 'a', '1')
+    assert 'cannot confirm that it is current' in s.ctl('get', 'a', '--command-timeout=60s', ok=False)[1]
+    expect_condition(s, 'standby_not_following')
+    status = s.status()
+    assert not status['ok'] and status['lag_ms'] >= 5000 and metric(s, 'lag_seconds') >= 5 and metric(s, 'following') == 0
+    for command in (['standby', 'status'], ['standby', 'verify'], ['endpoint', 'health']):
+        assert s.ctl(*command, ok=False)[2] == 1, command
+    s.kill()
+    s.start()
+    assert s.status()['lag_ms'] == -1 and metric(s, 'lag_seconds') is None and 'unknown' in s.ctl('standby', 'status', ok=False)[0]
+    source.cut(False)
+    s.catch_up()
+    assert s.ctl('get', 'a')[0] == 'a\n1\n'
+
+
+def test_verify_under_writes_and_compactions(t):
+    source = Source(t).create()
+    s = Standby(source).start()
+    with Load(source, seed=1):
+        for _ in range(3):
+            source.ctl('compaction', str(s.catch_up()), ok=False)
+            s.ctl('standby', 'verify')
+
+
+def test_verify_finds_what_the_resume_check_misses(t):
+    """The restored source repeats the standby's newest revision exactly, but not the one before it."""
+    source = Source(t, has_auth=False).create()
+    source.ctl('snapshot', 'save', 'old.db')
+    s = Standby(source, has_backup=True).start()
+    source.ctl('put', 'a', 'old')
+    source.ctl('put', 'b', 'same')
+    s.catch_up()
+    s.stop()
+    restore_source(source)
+    source.ctl('put', 'a', 'new')
+    source.ctl('put', 'b', 'same')
+    s.start().catch_up()
+    out, _, rc = s.ctl('standby', 'verify', ok=False)
+    assert rc == 1 and 'the standby differs: at revision 3' in out, out
+    s.stop()
+    expect_condition(s.start(), 'standby_differs')
+    assert s.ctl('get', 'a', ok=False)[2] == 1 and backup_findings(s)[1] == 1
+    assert 'differs from its source' in s.ctl('standby', 'promote', ok=False)[1]
+
+    source.ctl('put', 'a', 'again')
+    source.ctl('compaction', str(s.catch_up()))
+    s.ctl('standby', 'verify')
+    expect_cleared(s, 'standby_differs')
+    assert value_of(s, 'a') == 'again'
+
+
+def test_stale_users_are_reported(t):
+    source = Source(t).create()
+    s = Standby(source, has_backup=True).start()
+    s.catch_up()
+    obstacle = s.data_dir / 'member/snap/tmp.source'
+    (obstacle / 'file').mkdir(parents=True)
+    source.caller().add_user(b'alice')
+    out, _, rc = s.ctl('standby', 'verify', ok=False)
+    assert rc == 1 and 'users         stale: cannot write' in out, out
+    expect_condition(s, 'standby_stale')
+    until('the backup reports it', lambda: 'standby-stale' in backup_findings(s)[0])
+    obstacle.rename(t.dir / 'obstacle')
+    expect_cleared(s, 'standby_stale')
+    assert 'alice' in s.ctl('user', 'list')[0] and not obstacle.exists()
+
+
+def test_authentication_is_enabled_later(t):
+    source = Source(t, has_auth=False).create()
+    s = Standby(source, args=['--standby-user=root', '--standby-password=root']).start()
+    s.catch_up()
+    Caller(source.members[0].plain_port).enable_auth()
+    until('the standby has authentication', lambda: s.ctl('standby', 'verify', ok=False) and s.ctl('get', 'a', ok=False)[2] != 0 and
+          json.loads(s.ctl('auth', 'status', '-w', 'json', ROOT_USER, ok=False)[0] or '{}').get('enabled'))
+    assert 'user name is empty' in s.ctl('get', 'a', ok=False)[1]
+
+
+def test_many_leases_and_a_reused_id(t):
+    source = Source(t, has_auth=False).create()
+    caller = source.caller()
+    s = Standby(source).start()
+    s.catch_up()
+    for ttl_s in (500, 700):
+        caller.request(LEASE + 'LeaseGrant', message((1, ttl_s), (2, 7)))
+        caller.request(KV + 'Put', message((1, b'lock'), (3, 7)))
+        until('the TTL has arrived', lambda: granted_ttl(s, 7) == ttl_s)
+        caller.request(LEASE + 'LeaseRevoke', message((1, 7)))
+    leases = {grant(caller, 1000 + i): 1000 + i for i in range(1000)}
+    s.ctl('standby', 'verify')
+    assert sorted(s.ctl('lease', 'list')[0].split()) == sorted(source.ctl('lease', 'list')[0].split())
+    assert all(granted_ttl(s, lease) == leases[lease] for lease in list(leases)[::111])
