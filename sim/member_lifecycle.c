@@ -201,6 +201,7 @@ struct driver_config slot_driver_config(const struct run_slot *s)
         .log_bytes_max = o->log_bytes_max,
         .message_bytes_max = o->message_bytes_max,
         .pre_vote = o->pre_vote,
+        .leader_priority_offset = o->has_priorities ? (int32_t)(s->index % 3) - 1 : 0,
         .no_fast_keep_alive = o->no_fast_keep_alive,
         .lease_checkpoints = o->lease_checkpoints,
         .lease_checkpoint_ms = o->lease_checkpoint_ms,

@@ -128,6 +128,7 @@ struct run_options {
     uint64_t corrupt_check_ms;      /* 0: disabled */
     uint64_t compact_hash_check_ms; /* 0: disabled */
     bool pre_vote;
+    bool has_priorities; /* the members have the leader priorities 0, 1 and 2 */
     bool lease_checkpoints;
     uint32_t lease_checkpoint_ms;
     bool no_fast_keep_alive;

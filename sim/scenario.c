@@ -485,6 +485,31 @@ static void single_fault(struct run_options *o)
     o->timeout_max_ms = 8000;
 }
 
+/* Clients wait long enough to see their writes repeated. */
+static void patient_writes(struct run_options *o)
+{
+    writes(o);
+    o->think_max_ms = 20;
+    o->timeout_max_ms = 8000;
+    o->fault_min_ms = 500;
+    o->fault_max_ms = 3000;
+}
+
+static void patient_writes_with_snapshots(struct run_options *o)
+{
+    patient_writes(o);
+    o->snapshot_count = 10;
+    o->snapshot_catchup = 1;
+    o->log_bytes_max = 4096;
+    o->wal_segment_bytes = 16384;
+}
+
+static void priorities(struct run_options *o)
+{
+    patient_writes(o);
+    o->has_priorities = true;
+}
+
 static void false_peer_down(struct run_options *o)
 {
     leases(o);
@@ -600,6 +625,12 @@ static const struct scenario scenarios[] = {
      BIT(FAULT_STOP) | BIT(FAULT_TRANSFER), 3, single_fault},
     {"fast-failover", "the same: failover before the election timeout", BIT(FAULT_KILL), 3,
      single_fault},
+    {"writes-repeated", "the same: a lost write is proposed again, and applied once",
+     BIT(FAULT_PAUSE) | CUTS | BIT(FAULT_TRANSFER) | BIT(FAULT_SLOW_LINK), 3, patient_writes},
+    {"writes-repeated-snapshots", "the same: a snapshot may contain the write",
+     BIT(FAULT_PAUSE) | CUTS | BIT(FAULT_TRANSFER), 3, patient_writes_with_snapshots},
+    {"leader-priorities", "the same: transfers by priority among other faults",
+     CRASHES | BIT(FAULT_STOP) | BIT(FAULT_PAUSE) | CUTS | BIT(FAULT_MEMBERSHIP), 3, priorities},
     {"false-peer-down", "the same: false reports that the leader died",
      BIT(FAULT_FALSE_PEER_DOWN) | BIT(FAULT_KILL) | BIT(FAULT_ONE_WAY) | BIT(FAULT_TRANSFER), 3,
      false_peer_down},

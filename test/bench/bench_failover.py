@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Compares how a leader failure affects the clients of Cairn and of etcd: `make failover ARGS="--runs 50"`.
 
-Each program runs as three local members. The leader is killed (kill -9), partitioned from its peers for 3 s, stopped
+Each program runs as three local members. The leader is killed (kill -9), paused or cut off from its peers for 3 s, stopped
 gracefully, and moved. The results are only printed; test/e2e/failover_test.py has the assertions, and
 test/interop/failover_compare.py covers more kinds of faults. The partition needs root. etcd is built with Go, or
 taken from CAIRN_REFERENCE.
@@ -17,7 +17,6 @@ import time
 TEST = pathlib.Path(__file__).resolve().parent.parent
 sys.path[:0] = [str(TEST / 'lib'), str(TEST / 'interop')]
 import failover  # noqa: E402
-import history  # noqa: E402
 import reference  # noqa: E402
 from cairn_test import ROOT, Test  # noqa: E402
 from cluster import Cluster  # noqa: E402
@@ -31,21 +30,13 @@ def summarize(seconds):
     return f'{statistics.median(ms):.0f} / {ms[len(ms) * 9 // 10]:.0f} / {ms[-1]:.0f}'
 
 
-def killed(c, runs):
-    clients = history.Clients(c, ['stream', 'f/', 5])
-    failover.wait_for_writes(clients, 0)
-    spans = []
-    for _ in range(runs):
-        m = c.leader()
-        at = time.monotonic()
-        m.kill()
-        failover.wait_for_writes(clients, time.monotonic())
-        spans.append((at, time.monotonic()))
-        m.start()
-        failover.wait_for_writes_at(c, m)
-    ops = clients.stop()
-    failover.check(c, ops)
-    yield 'kill -9: write downtime, ms (median / p90 / max)', summarize(history.longest_silence(ops, *span) for span in spans)
+def faults(c, network, runs):
+    for name, (begin, end) in failover.leader_faults(network).items():
+        results = [failover.leader_fault(c, begin, end, f'{name[0]}{i}/') for i in range(runs)]
+        ops = [o for puts, _ in results for o in puts]
+        yield f'{name}: longest gap, ms (median / p90 / max)', summarize(gap for _, gap in results)
+        yield f'{name}: puts through followers failed', f'{sum(o.outcome != "ok" for o in ops)} of {len(ops)}'
+        yield f'{name}: puts applied twice', str(sum(version > 1 for _, version, _ in failover.stored(c, name[0]).values()))
 
 
 def watched(c, runs):
@@ -54,22 +45,6 @@ def watched(c, runs):
         ended += failover.watches_after_kill(c, WATCHES_PER_RUN)
         failover.wait_for_writes_at(c, next(m for m in c.members if not m.is_running()).start())
     yield 'kill -9: require-leader watches ended', f'{len(ended)} of {runs * WATCHES_PER_RUN}'
-
-
-def partitioned(c, network, runs):
-    total = failed = early = applied = 0
-    for _ in range(runs):
-        ops, during = failover.partitioned(c, network)
-        failover.check(c, ops, 'p/')
-        stored = failover.stored(c, 'p/')
-        total += len(during)
-        failed += sum(o.outcome != 'ok' for o in during)
-        early += len(failover.failed_early(during))
-        applied += sum(o.key in stored for o in failover.failed_early(during))
-        c.ctl('del', 'p/', '--prefix')
-    yield '3 s partition: puts through a follower failed', f'{failed} of {total}'
-    yield '3 s partition: failed before the timeout', str(early)
-    yield '3 s partition: failed early and were applied', str(applied)
 
 
 def write_impact(c, name, action, runs):
@@ -96,25 +71,25 @@ def stopped(c, runs):
 def measure(build, binary, runs):
     """Returns {row title: text}."""
     rows = {}
-    for needs_network in (False, True):
-        with contextlib.ExitStack() as stack:
-            t = Test(build, 'failover')
-            stack.callback(t.close, False)
-            c = Cluster(t, binary=binary, args=['--log-level=warn'])
-            if not needs_network:
-                c.start()
-                for part in (killed(c, runs), watched(c, runs), stopped(c, runs),
-                             write_impact(c, 'move-leader', failover.transfer_leadership, runs)):
-                    rows.update(part)
-            elif network := network_of(c, stack):
-                rows.update(partitioned(c.start(), network, runs))
+    with contextlib.ExitStack() as stack:
+        t = Test(build, 'failover')
+        stack.callback(t.close, False)
+        c = Cluster(t, binary=binary, args=['--log-level=warn'])
+        network = network_of(c, stack)
+        rows.update(faults(c.start(), network, runs))
+    with contextlib.ExitStack() as stack:
+        t = Test(build, 'failover')
+        stack.callback(t.close, False)
+        c = Cluster(t, binary=binary, args=['--log-level=warn']).start()
+        for part in (watched(c, runs), stopped(c, runs), write_impact(c, 'move-leader', failover.transfer_leadership, runs)):
+            rows.update(part)
     return rows
 
 
 def main():
     ap = argparse.ArgumentParser()
     ap.add_argument('--build', default='build')
-    ap.add_argument('--runs', type=int, default=10)
+    ap.add_argument('--runs', type=int, default=20)
     ap.add_argument('--etcd', default='3.7', choices=[*reference.VERSIONS, 'none'])
     args = ap.parse_args()
     build = (ROOT / args.build).resolve()

@@ -10,7 +10,7 @@ import traceback
 import failover
 import history
 import network
-from cairn_test import HANG_S, Skip, Test
+from cairn_test import HANG_S, Skip, Test, until
 from cluster import Cluster
 
 
@@ -53,14 +53,38 @@ def test_a_dead_leader_is_replaced_before_the_election_timeout(t):
     clients.stop()
 
 
-def test_no_write_fails_early_during_a_partition(t):
+def test_no_write_through_a_follower_fails_when_the_leader_does(t):
     c = Cluster(t)
     with network.Network(c) as net:
         c.start()
-        ops, during = failover.partitioned(c, net)
-        early = failover.failed_early(ops)
-        assert during and not early, f'{len(early)} of {len(during)} puts failed early: {early[:2]}'
-        failover.check(c, ops, 'p/')
+        for name, (begin, end) in failover.leader_faults(net).items():
+            ops, _ = failover.leader_fault(c, begin, end, f'{name[0]}/')
+            failed = [o for o in ops if o.outcome != 'ok']
+            assert not failed, f'{name}: {len(failed)} of {len(ops)} puts failed: {failed[:2]}'
+
+
+def test_leadership_returns_to_the_preferred_member(t):
+    c = Cluster(t)
+    preferred, second, never = c.members
+    preferred.args, never.args = ['--leader-priority=9'], ['--leader-priority=0']
+    c.start()
+    until('the preferred member leads', lambda: c.leader() is preferred)
+    clients = history.Clients(c, ['stream', 'f/', 20], timeout_ms=30000, members=[second, never])
+    failover.wait_for_writes(clients, 0)
+    preferred.kill()
+    until('the second member leads', lambda: c.leader() is second)
+    start = time.monotonic()
+    preferred.start()
+    until('leadership has returned', lambda: c.leader() is preferred, 2 * HANG_S)
+    returned_s = time.monotonic() - start
+    failover.wait_for_writes(clients, time.monotonic())
+    ops = clients.stop()
+    failover.check(c, ops)
+    assert all(o.outcome == 'ok' for o in ops), [o for o in ops if o.outcome != 'ok'][:2]
+    print(f'leadership returned {returned_s:.1f} s after the start; none of {len(ops)} puts failed')
+    never.stop()
+    never.args = ['--leader-priority=101']
+    assert never.start().process.wait(HANG_S) == 1 and 'between 0 and 100' in never.log()
 
 
 def test_require_leader_watches_survive_a_killed_leader(t):
@@ -171,26 +195,6 @@ def two_down(t, keep_leader):
     failover.check(c, ops)
 
 
-def forwarded(t):
-    """A put that a follower forwarded to a dead leader fails with etcd's error after etcd's timeout."""
-    c = Cluster(t).start()
-    leader = c.leader()
-    keep = failover.pick(c, of_leader=False)
-    clients = history.Clients(c, ['stream', 'f/', 20], timeout_ms=30000, members=[keep])
-    failover.wait_for_writes(clients, 0)
-    leader.kill()
-    begin = time.monotonic()
-    failover.wait_for_writes(clients, begin)
-    ops = clients.stop()
-    leader.start()
-    lost = errors_between(ops, begin, begin + HANG_S)
-    lost.pop('', None)
-    print_errors(lost)
-    assert set(lost) <= {LEADER_FAIL, TIMED_OUT, CONN_LOST}, dict(lost)
-    assert all(min(s) > 6 for s in lost.values()), dict(lost)
-    failover.check(c, ops)
-
-
 def run_in_parallel(t, parts):
     """Runs scenarios concurrently, because they mostly wait."""
     failures = []
@@ -213,5 +217,4 @@ def run_in_parallel(t, parts):
 
 def test_without_quorum_or_leader(t):
     run_in_parallel(t, {'follower-left': lambda subtest: two_down(subtest, keep_leader=False),
-                 'leader-left': lambda subtest: two_down(subtest, keep_leader=True),
-                 'forwarded': forwarded})
+                 'leader-left': lambda subtest: two_down(subtest, keep_leader=True)})

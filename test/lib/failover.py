@@ -70,25 +70,30 @@ def writes_during(c, action, rounds=1, writers=30):
     return ops, [o for o in ops if o.outcome != 'ok']
 
 
-def partitioned(c, network, seconds=3.0):
-    """Cuts the leader off from its peers while a client writes through one follower.
-    Returns (all operations, the puts begun during the partition)."""
+def leader_fault(c, begin, end, prefix, seconds=3.0):
+    """Calls begin(leader), and end(leader) `seconds` later, while a put goes through the followers every 20 ms.
+
+    Checks that each put is stored at most once. Returns (the puts, the longest gap between two acknowledgments in seconds).
+    """
     leader = c.leader()
-    clients = history.Clients(c, ['stream', 'p/', 25], timeout_ms=30000, members=[pick(c, of_leader=False)])
+    clients = history.Clients(c, ['stream', prefix, 20], timeout_ms=30000, members=[m for m in c.members if m is not leader])
     wait_for_writes(clients, 0)
-    network.cut(leader, 'p')
-    begin = time.monotonic()
-    time.sleep(seconds)
-    end = time.monotonic()
-    network.heal(leader, 'p')
+    start = time.monotonic()
+    begin(leader)
+    wait_for_writes(clients, time.monotonic())
+    time.sleep(max(0, start + seconds - time.monotonic()))
+    ended = time.monotonic()
+    end(leader)
     wait_for_writes_at(c, leader)
     ops = clients.stop()
-    return ops, [o for o in ops if begin <= o.call <= end]
+    check(c, ops, prefix)
+    return ops, history.longest_silence([o for o in ops if o.outcome == 'ok'], start, ended)
 
 
-def failed_early(ops):
-    """Returns the operations that failed before etcd's request timeout of 7 s."""
-    return [o for o in ops if o.outcome != 'ok' and o.ret - o.call < 6.5]
+def leader_faults(network):
+    """Returns {name: (inject function, heal function)}."""
+    kinds = {'killed': (lambda m: m.kill(), lambda m: m.start()), 'paused': (stop, resume)}
+    return kinds | ({'cut off': (lambda m: network.cut(m, 'p'), lambda m: network.heal(m, 'p'))} if network else {})
 
 
 def watches_after_kill(c, count=20):

@@ -149,8 +149,11 @@ static int handle_heartbeat(struct raft *r, const struct raft_message *m)
     /* A heartbeat's commit index never exceeds what this member acknowledged to that leader. */
     r->leader_log_verified = r->leader_log_verified || m->commit >= r->log.committed;
     raft_log_commit_to(&r->log, m->commit);
-    raft_send(r, &(struct raft_message){
-                     .type = RAFT_MSG_HEARTBEAT_RESP, .to = m->from, .context = m->context});
+    r->binding_term = m->log_term;
+    raft_send(r, &(struct raft_message){.type = RAFT_MSG_HEARTBEAT_RESP,
+                                        .to = m->from,
+                                        .index = r->heartbeat_note,
+                                        .context = m->context});
     return 0;
 }
 

@@ -62,6 +62,8 @@ struct raft {
     struct raft_hard_state prev_hard;
     enum raft_drop_reason drop_reason;
     struct raft_log_conflict conflict;
+    raft_term binding_term; /* the last term whose leader offered bound proposals */
+    uint64_t heartbeat_note;
     bool leader_log_verified; /* the leader's log is known to cover the local commit index */
 };
 
@@ -130,6 +132,10 @@ struct raft_progress *raft_leader_progress(struct raft *r, uint64_t member);
 /* ---- propose.c ---- */
 /* Appends the proposed entries on a leader, or forwards them to the leader. */
 int raft_on_propose(struct raft *r, const struct raft_message *m);
+/* Handles a MsgProp that is bound to a term, whatever its `term` is. */
+int raft_on_bound_proposal(struct raft *r, const struct raft_message *m);
+/* See raft_status.can_bind. */
+bool raft_can_bind(const struct raft *r);
 /* Appends entries to the leader's log. Returns false if uncommitted_bytes_max would be exceeded. */
 bool raft_append_entries(struct raft *r, const struct raft_entry *entries, size_t count);
 

@@ -98,9 +98,12 @@ void raft_broadcast_heartbeat(struct raft *r)
         }
         /* Cap the commit index at `match`, because the follower's log may differ after it. */
         raft_index commit = pr->match < r->log.committed ? pr->match : r->log.committed;
-        raft_send(
-            r, &(struct raft_message){
-                   .type = RAFT_MSG_HEARTBEAT, .to = pr->id, .commit = commit, .context = context});
+        raft_send(r,
+                  &(struct raft_message){.type = RAFT_MSG_HEARTBEAT,
+                                         .to = pr->id,
+                                         .log_term = r->config.offers_bound_proposals ? r->term : 0,
+                                         .commit = commit,
+                                         .context = context});
         pr->sent_commit = commit;
     }
 }

@@ -2,6 +2,14 @@
  *
  * Proposals: a leader appends them to its log (Raft paper 5.3), and a follower forwards them to the
  * leader (thesis 6.2).
+ *
+ * An ordinary proposal may be forwarded again, so it can commit in any later term. A *bound* one,
+ * which is a Cairn extension, names a term in `log_term`. Only the leader of that term appends it,
+ * and no member passes it on. Its sender can therefore tell when it has been lost.
+ *
+ * A leader offers this by repeating its term in the `log_term` of its heartbeats. Its machine may
+ * restart as etcd or Cairn 0.2.0 before a bound proposal arrives. The proposal therefore carries the
+ * previous term as its `term`, which makes those ignore it as stale.
  */
 #include "raft/internal.h"
 
@@ -25,6 +33,17 @@ int raft_on_propose(struct raft *r, const struct raft_message *m)
     }
     raft_send(r, &forward);
     return 0;
+}
+
+bool raft_can_bind(const struct raft *r)
+{
+    return r->role == RAFT_LEADER || (r->role == RAFT_FOLLOWER && r->leader != 0 &&
+                                      r->binding_term == r->term && r->term > 1);
+}
+
+int raft_on_bound_proposal(struct raft *r, const struct raft_message *m)
+{
+    return r->role == RAFT_LEADER && m->log_term == r->term ? propose_as_leader(r, m) : 0;
 }
 
 /* Copies `entries` into reserved slots and assigns the current term and the next indexes. */

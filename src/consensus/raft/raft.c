@@ -169,9 +169,10 @@ int raft_step(struct raft *r, const struct raft_event *ev)
     case RAFT_EV_PROPOSE:
         m = (struct raft_message){.type = RAFT_MSG_PROP,
                                   .from = r->config.id,
+                                  .log_term = ev->is_bound ? r->term : 0,
                                   .entries = ev->entries,
                                   .entry_count = ev->entry_count};
-        ensure(m.entry_count > 0);
+        ensure(m.entry_count > 0 && (!ev->is_bound || raft_can_bind(r)));
         return raft_on_propose(r, &m);
     case RAFT_EV_CAMPAIGN:
         raft_maybe_campaign(r, r->config.pre_vote ? RAFT_CAMPAIGN_PRE_ELECTION
@@ -192,6 +193,11 @@ int raft_step(struct raft *r, const struct raft_event *ev)
     case RAFT_EV_PEER_DOWN: raft_on_peer_down(r, ev->member); return 0;
     }
     return ERR_INVALID;
+}
+
+void raft_set_heartbeat_note(struct raft *r, uint64_t note)
+{
+    r->heartbeat_note = note;
 }
 
 enum raft_drop_reason raft_drop_reason(const struct raft *r)
@@ -268,6 +274,8 @@ void raft_send(struct raft *r, const struct raft_message *message)
     ensure(is_vote ? m.term != 0 : m.term == 0);
     if (!is_vote && m.type != RAFT_MSG_PROP && m.type != RAFT_MSG_READ_INDEX) {
         m.term = r->term;
+    } else if (m.type == RAFT_MSG_PROP && m.log_term != 0) {
+        m.term = m.log_term - 1; /* see propose.c */
     }
     /* Thesis 3.8: these messages depend on entries, a vote or a term that must be durable first.
      * That includes MsgVote. A candidate can win without its own vote, and if it then lost the term
@@ -352,6 +360,9 @@ static int step_message(struct raft *r, const struct raft_message *m)
     if (is_response(m->type) && m->from != r->config.id &&
         raft_members_get(&r->tracker.members, m->from) == NULL) {
         return ERR_NOT_FOUND;
+    }
+    if (m->type == RAFT_MSG_PROP && m->log_term != 0) {
+        return raft_on_bound_proposal(r, m);
     }
     if (m->term > r->term && !handle_higher_term(r, m)) {
         return 0;

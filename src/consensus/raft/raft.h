@@ -82,6 +82,8 @@ struct raft_config {
     /* Send MsgVote before the new term is durable. This is unsafe. It exists because etcd's raft
      * does so with asynchronous writes, and its golden scripts expect it. */
     bool unsafe_early_vote_requests;
+    /* As the leader, announce in heartbeats that proposals may be bound to a term (propose.c). */
+    bool offers_bound_proposals;
     /* Receives every trace event (trace.h), for logging and golden scripts. Runs inside the call
      * that causes the event, including raft_create(). May be NULL. */
     void (*trace)(void *arg, const struct raft *r, const struct raft_trace_line *line);
@@ -142,6 +144,7 @@ struct raft_event {
             const struct raft_entry *entries;
             size_t entry_count;
             struct raft_log_read read; /* ENTRIES_READ: the original request */
+            bool is_bound; /* PROPOSE: to the current term; needs raft_status.can_bind */
         };
         struct raft_context context;
         struct raft_append_ack ack;
@@ -307,9 +310,14 @@ struct raft_status {
     raft_index applied;
     raft_index last_index;
     bool is_learner;
+    bool can_bind;    /* a proposal can be bound, so that it commits in this term or never */
     size_t log_bytes; /* memory used by the log */
     size_t pending_reads;
 };
+
+/* Sets the `index` of this member's heartbeat responses, which Raft itself does not use. It lets
+ * the caller pass a number to the leader's caller. */
+void raft_set_heartbeat_note(struct raft *r, uint64_t note);
 
 /* Fills `out_status` with the current state. */
 void raft_status(const struct raft *r, struct raft_status *out_status);

@@ -54,6 +54,7 @@ void raft_status(const struct raft *r, struct raft_status *out)
         .applied = r->log.applied,
         .last_index = raft_log_last(&r->log),
         .is_learner = r->is_learner,
+        .can_bind = raft_can_bind(r),
         .log_bytes = r->log.bytes,
         .pending_reads = raft_readonly_count(&r->reads),
     };

@@ -150,8 +150,8 @@ struct raft_message {
     enum raft_message_type type;
     uint64_t to;
     uint64_t from;
-    raft_term term; /* may be 0 only in PROP, READ_INDEX and TRANSFER_LEADER */
-    raft_term log_term;
+    raft_term term;     /* may be 0 only in PROP, READ_INDEX and TRANSFER_LEADER */
+    raft_term log_term; /* also in PROP and HEARTBEAT, for bound proposals (propose.c) */
     raft_index index;
     raft_index commit;
     bool reject;

@@ -19,6 +19,7 @@ static int create_raft(struct replica *r, const struct raft_boot *boot)
         .log_bytes_max = r->config.log_bytes_max,
         .check_quorum = true,
         .pre_vote = r->config.pre_vote,
+        .offers_bound_proposals = true,
         .applying_bytes_max = REPLICA_APPLYING_BYTES,
         .trace = replica_on_trace,
     };
@@ -141,12 +142,19 @@ struct raft_log_conflict replica_log_conflict(const struct replica *r)
     return raft_log_conflict(r->raft);
 }
 
-int replica_propose(struct replica *r, const struct raft_entry *entries, size_t count)
+int replica_propose(struct replica *r, const struct raft_entry *entries, size_t count,
+                    bool is_bound)
 {
     ensure(!replica_has_messages(r));
     ensure(count > 0);
-    struct raft_event ev = {.type = RAFT_EV_PROPOSE, .entries = entries, .entry_count = count};
+    struct raft_event ev = {
+        .type = RAFT_EV_PROPOSE, .entries = entries, .entry_count = count, .is_bound = is_bound};
     return proposal_result(r, raft_step(r->raft, &ev));
+}
+
+void replica_set_heartbeat_note(struct replica *r, uint64_t note)
+{
+    raft_set_heartbeat_note(r->raft, note);
 }
 
 int replica_read_index(struct replica *r, const struct raft_context *context)

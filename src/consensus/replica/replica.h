@@ -130,8 +130,11 @@ int replica_message(struct replica *r, const struct raft_message *m);
 struct raft_log_conflict replica_log_conflict(const struct replica *r);
 /* Proposes `count` > 0 entries. Returns ERR_AGAIN during an election or leadership transfer; the
  * caller keeps the entries and retries. Returns ERR_DROPPED if raft rejects them for another
- * reason. */
-MUST_USE int replica_propose(struct replica *r, const struct raft_entry *entries, size_t count);
+ * reason. For `is_bound`, see raft_status.can_bind. */
+MUST_USE int replica_propose(struct replica *r, const struct raft_entry *entries, size_t count,
+                             bool is_bound);
+/* See raft_set_heartbeat_note(). */
+void replica_set_heartbeat_note(struct replica *r, uint64_t note);
 /* Starts a ReadIndex request. The non-empty `context` is returned in replica_ready.reads. Returns
  * ERR_DROPPED if there is no leader or too many reads are pending. */
 MUST_USE int replica_read_index(struct replica *r, const struct raft_context *context);

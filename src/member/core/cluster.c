@@ -53,6 +53,7 @@ void core_soft_state(struct core *c, const struct replica_ready *ready)
             disarm_inherited(c);
         }
         core_reads_leader_changed(c);
+        core_priorities_new_leader(c);
     }
     core_transfers_check(c, false);
     core_cluster_tick(c);

@@ -141,6 +141,7 @@ static void on_tick(struct core *c)
     core_reads_tick(c);
     core_transfers_check(c, true);
     core_integrity_tick(c);
+    core_priorities_tick(c);
     state_machine_commit_deadline_extend(c->machine, replica_detect_pause_ms(c->replica));
     /* A commit that waits for disk space is not a disk stall. */
     replica_disk_tick(c->replica, c->is_short_of_space
@@ -215,7 +216,8 @@ static void on_cancel(struct core *c, struct core_request *r)
     } else if (r->stage == CORE_STAGE_READING) {
         core_read_cancel(c, r, ERR_RPC_CONTEXT_CANCELED);
     } else if (r->stage == CORE_STAGE_PROPOSED && r->entry.data.len >= LIMIT_LARGE_REQUEST_BYTES) {
-        return; /* a large entry counts against the limits until it is applied */
+        /* A large entry counts against the limits until it is applied, but is not repeated. */
+        r->is_canceled = true;
     } else {
         core_abort_request(c, r, ERR_RPC_CONTEXT_CANCELED);
     }
@@ -285,6 +287,7 @@ static int on_message(struct core *c, const struct raft_message *m)
     if (c->is_stopping && (m->type != RAFT_MSG_PROP || replica_is_leader(c->replica))) {
         return 0;
     }
+    core_priorities_message(c, m);
     int err = replica_message(c->replica, m);
     if (err == ERR_CORRUPT) {
         return fail_log_conflict(c);

@@ -60,6 +60,7 @@ struct core_config {
     /* wall clock at startup; seeds request IDs (peer-protocol 4.1) */
     uint64_t request_id_seed_ms;
     uint32_t max_learners;
+    uint32_t leader_priority; /* see priority.c */
     bool strict_reconfig_check;
     /* gate FastLeaseKeepAlive: renew a known lease without waiting for apply */
     bool fast_keep_alive;
@@ -73,6 +74,8 @@ struct core_config {
      * (docs/internals/standby.md). */
     bool is_standby;
 };
+
+enum { CORE_LEADER_PRIORITY_DEFAULT = 1, CORE_LEADER_PRIORITY_MAX = 100 };
 
 /* The state recovered from the data directory (driver/boot.h). */
 struct core_boot {

@@ -108,8 +108,11 @@ struct core_queue {
 struct core_proposals {
     struct rcbuf *slab; /* shared allocation for the data of new entries */
     size_t forwarded_count;
-    uint64_t proposed_bytes; /* proposed in the current window and still awaited */
-    uint64_t window;         /* incremented when earlier proposals may have been lost */
+    raft_term forwarded_term; /* to which queued proposals of peers may be bound; or 0 */
+    size_t bound_count;       /* of the pending requests */
+    raft_term bound_term;     /* of all of those */
+    uint64_t proposed_bytes;  /* proposed in the current window and still awaited */
+    uint64_t window;          /* incremented when earlier proposals may have been lost */
     raft_term window_term;
     bool is_paused; /* proposals wait for the end of a leadership transfer */
     struct map by_id;
@@ -179,6 +182,24 @@ struct core_leases {
 
 struct core_transfers {
     struct list waiting;
+};
+
+/* What this member knows about another member's claim to leadership. */
+struct core_candidate {
+    uint64_t id;            /* 0: unused slot */
+    uint64_t priority;      /* from its last heartbeat response; 0 while it is unfit */
+    uint64_t response_ms;   /* when that arrived */
+    uint64_t fit_since_ms;  /* start of its unbroken series of responses with this priority */
+    uint64_t held_until_ms; /* damping: it is not preferred before this time */
+    bool has_led;
+};
+
+struct core_priorities {
+    struct core_candidate candidates[2 * RAFT_MEMBERS_MAX];
+    raft_index recent_commit, older_commit; /* samples of the commit index */
+    unsigned ticks;
+    unsigned attempts;   /* transfers started since this member became the leader */
+    uint64_t attempt_ms; /* earliest time of the next one */
 };
 
 struct core_sends {
@@ -284,6 +305,7 @@ struct core {
     struct core_maintenance maintenance; /* maintenance.c */
     struct core_leases leases;           /* lease.c */
     struct core_transfers transfers;     /* move_leader.c */
+    struct core_priorities priorities;   /* priority.c */
     struct core_sends sends;             /* snapshot_send.c */
     struct core_integrity integrity;     /* integrity.c */
     struct core_install install;         /* snapshot.c */
@@ -357,6 +379,8 @@ void core_queue_deinit(struct core *c);
 void core_queue_check(const struct core *c);
 /* Appends `r` to the shared queue or to its client's queue. */
 void core_queue_push(struct core *c, struct core_request *r);
+/* Puts `r` before all queued requests. */
+void core_queue_push_front(struct core *c, struct core_request *r);
 /* Removes `r` from its queue, and frees a client queue that becomes empty. */
 void core_queue_remove(struct core *c, struct core_request *r);
 /* Returns true if no proposal is queued. */
@@ -410,11 +434,10 @@ void core_proposals_peer_reset(struct core *c, uint64_t peer);
 /* Drops the queued internal proposals whose type `matches`. */
 void core_internal_withdraw(struct core *c, bool (*matches)(uint32_t which));
 /* After a snapshot installation: fails the internal proposals that Raft has accepted, and marks the
- * outcome as unknown for membership changes and for the writes that this member appended as the
- * leader. */
+ * outcome of all others as unknown. */
 void core_internal_abandon(struct core *c);
-/* The first entry of `term` was applied. Fails the proposals of older terms that can no longer
- * commit. */
+/* The first entry of `term` was applied. Repeats or fails the proposals of older terms that can no
+ * longer commit. */
 void core_proposals_settle(struct core *c, raft_term term);
 /* Returns the request that waits for the entry `id`, or NULL. */
 struct core_request *core_waiter(const struct core *c, uint64_t id);
@@ -553,6 +576,15 @@ void core_lease_renew(struct core *c, struct core_request *r);
 /* Renews the lease without further waiting. */
 void core_lease_renew_now(struct core *c, struct core_request *r);
 
+/* ---- priority.c ---- */
+
+/* Exchanges priorities through heartbeats. Call it before Raft steps `m`. */
+void core_priorities_message(struct core *c, const struct raft_message *m);
+/* Records that another member, or this one, has become the leader. */
+void core_priorities_new_leader(struct core *c);
+/* As the leader, transfers leadership to a member with a higher priority. */
+void core_priorities_tick(struct core *c);
+
 /* ---- reconfig.c, move_leader.c ---- */
 
 /* Handles CORE_CONF_CHANGE. */
@@ -578,6 +610,8 @@ void core_stop_step(struct core *c);
 void core_stop_failed(struct core *c);
 /* Returns true between CORE_EV_STOP and the end of draining. */
 bool core_is_draining(const struct core *c);
+/* Returns true from CORE_EV_PREPARE_STOP on, and on a fenced member. */
+bool core_is_shutting_down(const struct core *c);
 /* Stops all participation in the cluster after the data files were lost. */
 void core_fence(struct core *c);
 /* Fails the proposals of a fenced member whose timeout has passed. */

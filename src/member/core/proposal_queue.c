@@ -85,6 +85,15 @@ void core_queue_push(struct core *c, struct core_request *r)
                    &r->node);
 }
 
+void core_queue_push_front(struct core *c, struct core_request *r)
+{
+    ensure(!list_node_is_linked(&r->node));
+    ensure(r->client_queue == NULL);
+    r->stage = CORE_STAGE_QUEUED;
+    r->wait = 0; /* before the after_sequence of every client queue */
+    list_push_front(&c->queue.shared, &r->node);
+}
+
 void core_queue_remove(struct core *c, struct core_request *r)
 {
     struct core_client_queue *l = r->client_queue;

@@ -11,10 +11,14 @@
  *
  *     queue (QUEUED) -> accepted by Raft: pending, by_id (PROPOSED) -> applied
  *
+ * A client's write is bound to the current term if the leader allows that (raft/propose.c). If the
+ * term ends without it, it returns to the queue (see settle).
+ *
  * Invariants:
  * - Q1 A request is in by_id if and only if it is in pending or conf_pending.
  * - Q2 Each request ID is used once.
  * - Q3 The entries of one client are proposed in arrival order.
+ * - Q4 Nothing is proposed while a write that is bound to an earlier term is pending.
  */
 #include "base/bytes.h"
 #include "base/limits.h"
@@ -166,12 +170,33 @@ void core_propose_internal(struct core *c, uint32_t which, struct slice body,
     }
 }
 
+/* A peer's bound proposal waits here only during a leadership transfer. It must not outlive the
+ * term, because its sender then proposes it again. */
+static void forwarded_drop_stale(struct core *c)
+{
+    struct core_proposals *all = &c->proposals;
+    if (all->forwarded_term == 0 ||
+        (all->forwarded_term == core_term(c) && replica_raft_is_leader(c->replica))) {
+        return;
+    }
+    all->forwarded_term = 0;
+    const struct list *queue = core_queue_next(c, NULL);
+    LIST_FOREACH (queue, n) {
+        struct core_request *r = LIST_ENTRY(n, struct core_request, node);
+        if (r->kind == CORE_FORWARDED && r->proposed_term != 0) {
+            core_abort_request(c, r, ERR_DROPPED);
+        }
+    }
+}
+
 bool core_propose_forwarded(struct core *c, const struct raft_message *m)
 {
     ensure(c->proposals.forwarded_count <= CORE_FORWARDED_MAX);
     if (c->is_stopping || m->entry_count > CORE_FORWARDED_MAX - c->proposals.forwarded_count) {
         return false;
     }
+    forwarded_drop_stale(c);
+    c->proposals.forwarded_term = m->log_term != 0 ? m->log_term : c->proposals.forwarded_term;
     for (size_t i = 0; i < m->entry_count; i++) {
         const struct raft_entry *e = &m->entries[i];
         struct core_request *r = mem_alloc(sizeof(*r));
@@ -180,6 +205,7 @@ bool core_propose_forwarded(struct core *c, const struct raft_message *m)
                                        .owner = e->owner != NULL ? rcbuf_ref(e->owner) : NULL,
                                        .is_conf_change = e->type != RAFT_ENTRY_NORMAL};
         r->deadline_ms = c->now_ms + core_request_timeout_ms(c);
+        r->proposed_term = m->log_term;
         c->proposals.forwarded_count++;
         core_queue_push(c, r);
     }
@@ -198,14 +224,15 @@ static void forwarded_free(struct core *c, struct core_request *r)
 /* ---- passing proposals to Raft ---- */
 
 /* Fills `entries` from the front of the list and returns their number. Raft takes its own
- * references. */
-static size_t batch_fill(const struct list *from, struct raft_entry *entries)
+ * references. A batch has either only clients' writes or none, because only those are bound. */
+static size_t batch_fill(const struct list *from, bool has_writes, struct raft_entry *entries)
 {
     size_t count = 0, bytes = 0;
     LIST_FOREACH (from, n) {
         const struct core_request *r = LIST_ENTRY(n, struct core_request, node);
         ensure(r->stage == CORE_STAGE_QUEUED);
-        if (count == CORE_PROPOSE_ENTRIES || bytes >= CORE_PROPOSE_BYTES) {
+        if (count == CORE_PROPOSE_ENTRIES || bytes >= CORE_PROPOSE_BYTES ||
+            (r->kind == CORE_PROPOSE) != has_writes) {
             break;
         }
         entries[count++] = (struct raft_entry){
@@ -241,7 +268,14 @@ static void mark_proposed(struct core *c, struct core_request *r, const struct r
         forwarded_free(c, r);
         return;
     }
-    core_entry_release(r);
+    r->is_bound = r->kind == CORE_PROPOSE && status->can_bind;
+    if (r->is_bound) {
+        ensure(all->bound_count == 0 || all->bound_term == status->hard.term); /* Q4 */
+        all->bound_count++;
+        all->bound_term = status->hard.term;
+    } else {
+        core_entry_release(r);
+    }
     r->proposed_to = status->leader;
     r->proposed_term = status->hard.term;
     r->stage = CORE_STAGE_PROPOSED;
@@ -271,28 +305,29 @@ static void fail_dropped(struct core *c, struct core_request *r, int err)
     core_waiter_done(c, r, err == ERR_DROPPED ? ERR_RPC_RAFT_DROPPED : err);
 }
 
-static void batch_end(struct core *c, const struct list *from, size_t count, int err)
+static void batch_end(struct core *c, const struct list *from, size_t count,
+                      const struct raft_status *st, int err)
 {
-    struct raft_status st;
-    replica_status(c->replica, &st);
     for (size_t i = 0; i < count; i++) { /* removing the last request may free the list */
         struct list_node *n = list_first(from);
         ensure(n != NULL);
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
         core_queue_remove(c, r);
         if (err == 0) {
-            mark_proposed(c, r, &st);
+            mark_proposed(c, r, st);
         } else {
             fail_dropped(c, r, err);
         }
     }
 }
 
-/* Returns true if a leader is reachable and the backpressure limit is not reached. */
+/* Returns true if a leader is reachable and the backpressure limit is not reached. New writes
+ * wait for the fate of those of an earlier term, so that they cannot overtake them. */
 static bool raft_wants_more(const struct core *c)
 {
     const struct core_proposals *all = &c->proposals;
     return replica_can_reach_leader(c->replica) &&
+           (all->bound_count == 0 || all->bound_term == core_term(c)) &&
            (all->proposed_bytes < CORE_PROPOSED_BYTES_MAX || all->window_term != core_term(c));
 }
 
@@ -300,16 +335,21 @@ void core_propose_flush(struct core *c)
 {
     struct raft_entry entries[CORE_PROPOSE_ENTRIES];
     c->proposals.is_paused = false;
+    forwarded_drop_stale(c);
     while (!core_queue_is_empty(c) && raft_wants_more(c)) {
         const struct list *from = core_queue_select(c);
-        size_t count = batch_fill(from, entries);
+        bool has_writes =
+            LIST_ENTRY(list_first(from), struct core_request, node)->kind == CORE_PROPOSE;
+        size_t count = batch_fill(from, has_writes, entries);
+        struct raft_status st;
         ensure(count > 0);
-        int err = replica_propose(c->replica, entries, count);
+        replica_status(c->replica, &st);
+        int err = replica_propose(c->replica, entries, count, has_writes && st.can_bind);
         if (err == ERR_AGAIN) {
             c->proposals.is_paused = true;
             return;
         }
-        batch_end(c, from, count, err);
+        batch_end(c, from, count, &st, err);
     }
 }
 
@@ -332,6 +372,13 @@ void core_internal_withdraw(struct core *c, bool (*matches)(uint32_t which))
     }
 }
 
+static void unbind(struct core *c, struct core_request *r)
+{
+    ensure(!r->is_bound || c->proposals.bound_count > 0);
+    c->proposals.bound_count -= r->is_bound;
+    r->is_bound = false;
+}
+
 void core_internal_abandon(struct core *c)
 {
     LIST_FOREACH (&c->proposals.conf_pending, n) {
@@ -342,7 +389,8 @@ void core_internal_abandon(struct core *c)
         ensure(r->stage == CORE_STAGE_PROPOSED);
         if (r->kind == CORE_INTERNAL) {
             core_abort_request(c, r, ERR_RPC_TIMEOUT);
-        } else if (r->proposed_to == c->member_id) {
+        } else if (r->is_bound || r->proposed_to == c->member_id) {
+            unbind(c, r);
             r->proposed_to = 0; /* the snapshot may contain it, so settle() cannot call it lost */
         }
     }
@@ -351,17 +399,17 @@ void core_internal_abandon(struct core *c)
 /* ---- leader changes ---- */
 
 /*
- * Called when an entry of `term` is applied. A client's write fails before its timeout only if it
- * can never commit.
+ * Called when an entry of `term` is applied. Terms never fall within a log, so a proposal that could
+ * only become an entry of an older term, and was not applied, can never commit. That holds for a
+ * bound write, which moves to `lost` and is proposed again. It also holds for anything else that this
+ * member appended as the leader, which fails.
  *
- * That is provable when this member appended it as the leader of an older term: terms never fall
- * within a log, so the entry was overwritten. A forwarded write may still be in a socket buffer or
- * in the old leader's queue, and may reach the new leader at any time. Closed connections do not
- * exclude that. It waits for its timeout, as in etcd, and is never proposed again.
+ * Any other forwarded write may still be in a socket buffer or in the old leader's queue, and may
+ * reach the new leader at any time. It waits for its timeout, as in etcd.
  *
  * The member's own proposals have no client and are safe to repeat, so they end here.
  */
-static void settle(struct core *c, struct list *l, raft_term term)
+static void settle(struct core *c, struct list *l, raft_term term, struct list *lost)
 {
     LIST_FOREACH (l, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
@@ -369,7 +417,10 @@ static void settle(struct core *c, struct list *l, raft_term term)
         if (r->proposed_term >= term) {
             return; /* all later requests are at least as new */
         }
-        if (r->proposed_to == c->member_id || r->kind == CORE_INTERNAL) {
+        if (r->is_bound && !r->is_canceled) {
+            (void)core_waiter_remove(c, r->id);
+            list_push_front(lost, &r->node);
+        } else if (r->is_bound || r->proposed_to == c->member_id || r->kind == CORE_INTERNAL) {
             c->proposals.failed++;
             core_abort_request(c, r, ERR_RPC_TIMEOUT_LEADER_FAIL);
         } else {
@@ -380,8 +431,16 @@ static void settle(struct core *c, struct list *l, raft_term term)
 
 void core_proposals_settle(struct core *c, raft_term term)
 {
-    settle(c, &c->proposals.pending, term);
-    settle(c, &c->proposals.conf_pending, term);
+    struct list lost; /* the newest first */
+    list_init(&lost);
+    settle(c, &c->proposals.pending, term, &lost);
+    settle(c, &c->proposals.conf_pending, term, &lost);
+    LIST_FOREACH (&lost, n) {
+        struct core_request *r = LIST_ENTRY(n, struct core_request, node);
+        list_remove(n);
+        r->proposed_term = 0;
+        core_queue_push_front(c, r);
+    }
 }
 
 /* ---- waiters ---- */
@@ -401,6 +460,7 @@ struct core_request *core_waiter_remove(struct core *c, uint64_t id)
         ensure(all->pending_count > 0);
         bytes_prefetch(r->node.next, sizeof(*r)); /* usually the next one to be applied */
         list_remove(&r->node);
+        unbind(c, r);
         all->pending_count--;
         if (r->wait == all->window) {
             ensure(all->proposed_bytes >= r->entry.data.len);
@@ -577,8 +637,9 @@ bool core_has_proposals(const struct core *c)
 void core_proposals_check(const struct core *c)
 {
     const struct core_proposals *all = &c->proposals;
-    size_t pending = 0, forwarded = 0;
+    size_t pending = 0, forwarded = 0, bound = 0;
     LIST_FOREACH (&all->pending, n) {
+        bound += LIST_ENTRY(n, struct core_request, node)->is_bound;
         pending++;
     }
     LIST_FOREACH (&all->conf_pending, n) {
@@ -588,5 +649,6 @@ void core_proposals_check(const struct core *c)
     LIST_FOREACH (queue, n) {
         forwarded += LIST_ENTRY(n, struct core_request, node)->kind == CORE_FORWARDED;
     }
-    ensure(pending == all->pending_count && forwarded == all->forwarded_count);
+    ensure(pending == all->pending_count && forwarded == all->forwarded_count &&
+           bound == all->bound_count);
 }

@@ -74,6 +74,8 @@ struct core_request {
     uint8_t stage;
     bool has_job; /* a job uses it, so the reply must wait */
     bool is_canceled;
+    /* The proposal can commit only in proposed_term, and would be applied here if it did. */
+    bool is_bound;
     uint64_t id;
     uint64_t deadline_ms;
     /* Depends on the stage. For a read: the round ID, then the read index. For maintenance: a

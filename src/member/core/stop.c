@@ -41,6 +41,11 @@ void core_stop(struct core *c)
     core_abort_all(c, &c->stop.parked, ERR_RPC_STOPPED);
 }
 
+bool core_is_shutting_down(const struct core *c)
+{
+    return c->stop.deadline_ms != 0 || c->is_stopping;
+}
+
 bool core_is_draining(const struct core *c)
 {
     ensure(c->stop.deadline_ms != 0 || !c->stop.is_requested);

@@ -433,6 +433,7 @@ static int make_core(struct boot *b)
         .request_id_seed_ms = (uint64_t)(d->env->clock->ops->wall_ns(d->env->clock) / 1000000),
         .max_learners = dc->max_learners,
         .ignore_unknown_members = dc->ignore_unknown_members,
+        .leader_priority = (uint32_t)(CORE_LEADER_PRIORITY_DEFAULT + dc->leader_priority_offset),
         .strict_reconfig_check = !dc->no_strict_reconfig_check,
         .fast_keep_alive = !dc->no_fast_keep_alive,
         .prioritize_revokes = dc->prioritize_revokes,

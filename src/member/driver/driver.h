@@ -103,6 +103,7 @@ struct driver_config {
     bool no_strict_reconfig_check;
     bool no_initial_tick_advance;
     bool no_sync;
+    int32_t leader_priority_offset; /* --leader-priority minus its default */
     bool pre_vote;
     bool no_fast_keep_alive; /* gate FastLeaseKeepAlive off */
     bool prioritize_revokes; /* gate PriorityRequest */

@@ -354,12 +354,22 @@ int config_check_backup_schedule(const struct flags *f, struct buf *error)
     return backup_retention_parse(flag_text(f, FLAG_ID_BACKUP_RETENTION), &keep, error);
 }
 
+static int check_leader_priority(const struct flags *f, struct buf *error)
+{
+    if (flag_uint(f, FLAG_ID_LEADER_PRIORITY) > CORE_LEADER_PRIORITY_MAX) {
+        buf_printf(error, "--leader-priority=%s must be between 0 and %d",
+                   flag_text(f, FLAG_ID_LEADER_PRIORITY), CORE_LEADER_PRIORITY_MAX);
+        return ERR_INVALID;
+    }
+    return 0;
+}
+
 /* The checks run in etcd's order, so that the same error is reported first. */
 int config_check(const struct flags *f, bool is_etcd_name, struct buf *error)
 {
-    static int (*const checks[])(const struct flags *,
-                                 struct buf *) = {check_other_urls,  check_discovery, check_timers,
-                                                  check_client_urls, check_modes,     check_gates};
+    static int (*const checks[])(const struct flags *, struct buf *) = {
+        check_other_urls, check_discovery, check_timers,         check_client_urls,
+        check_modes,      check_gates,     check_leader_priority};
     if (strcmp(flag_text(f, FLAG_ID_DISCOVERY_FALLBACK), "proxy") == 0 &&
         f->syntax != compat_rules(COMPAT_3_5)) {
         buf_append_cstr(error,
@@ -642,6 +652,8 @@ static void build_driver(const struct config *c, struct driver_config *d)
                                ? flag_uint(f, FLAG_ID_INDEX_FILE_MB) << 20
                                : UINT64_MAX,
         .no_sync = flag_bool(f, FLAG_ID_UNSAFE_NO_FSYNC),
+        .leader_priority_offset =
+            (int32_t)flag_uint(f, FLAG_ID_LEADER_PRIORITY) - CORE_LEADER_PRIORITY_DEFAULT,
         .pre_vote = flag_bool(f, FLAG_ID_PRE_VOTE),
         .max_learners = (uint32_t)flag_int(f, FLAG_ID_MAX_LEARNERS),
         .boot_defrag_bytes = flag_uint(f, FLAG_ID_BOOTSTRAP_DEFRAG_THRESHOLD_MEGABYTES) << 20,

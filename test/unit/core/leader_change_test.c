@@ -10,6 +10,7 @@
 
 #include <cmocka.h>
 
+#include "base/limits.h"
 #include "cluster_fixture.h"
 
 static struct cluster_fixture f;
@@ -50,9 +51,8 @@ static void graceful_stop_completes_accepted_writes(void **state)
     cf_check_equal(&f);
 }
 
-/* Only the old leader has the entry. The write fails as soon as that is known, not after the 7 s
- * timeout. */
-static void lost_write_fails_before_its_timeout(void **state)
+/* Only the old leader has the entry. It proposes the write again once that is known. */
+static void a_deposed_leader_repeats_its_lost_write(void **state)
 {
     (void)state;
     cf_init(&f, 3, 7);
@@ -67,7 +67,8 @@ static void lost_write_fails_before_its_timeout(void **state)
     cf_isolate(&f, leader, false);
     cf_run(&f, 1000);
     assert_true(q.is_done);
-    assert_int_equal(q.req.err, ERR_RPC_TIMEOUT_LEADER_FAIL);
+    assert_int_equal(q.req.err, 0);
+    assert_int_equal(q.req.header_rev, 3);
     cf_check_equal(&f);
 }
 
@@ -77,33 +78,59 @@ static unsigned start_three(void)
     cf_start_all(&f);
     assert_int_equal(cf_put(&f, 0, "k", "v"), 0);
     cf_settle(&f);
+    cf_run(&f, 200); /* for a heartbeat */
     return cf_wait_leader(&f);
 }
 
-/* The follower cannot know that the write was lost, even if the old leader's connections closed. */
-static void a_forwarded_write_waits_for_its_timeout(void **state)
+static bool all_have_an_uncommitted_entry(struct cluster_fixture *fixture)
+{
+    bool have = true;
+    for (unsigned i = 0; i < fixture->count; i++) {
+        struct core_status st = cf_status(fixture, i);
+        have = have && st.raft.last_index > st.committed;
+    }
+    return have;
+}
+
+/* The first write commits under the next leader, and those that follow it to the old one are lost. */
+static void forwarded_writes_are_applied_once_and_in_order(void **state)
 {
     (void)state;
-    for (int appears_dead = 0; appears_dead <= 1; appears_dead++) {
-        if (appears_dead) {
-            cf_deinit(&f);
-        }
-        unsigned leader = start_three(), follower = (leader + 1) % 3;
-        struct cf_request q;
-        f.is_cut[follower][leader] = true; /* drops silently, unlike cf_cut */
-        cf_put_begin(&f, follower, &q, "forwarded", "v");
-        cf_run(&f, 10);
-        cf_isolate(&f, leader, true);
-        if (appears_dead) {
-            driver_peer_down(f.members[follower].driver, f.members[leader].id);
-        }
-        cf_run(&f, 6800);
-        assert_int_not_equal(cf_leader(&f), leader);
-        assert_false(q.is_done);
-        cf_run(&f, 400);
-        assert_true(q.is_done);
-        assert_int_equal(q.req.err, ERR_RPC_TIMEOUT_LEADER_FAIL);
+    static struct cf_request q[100];
+    unsigned leader = start_three(), follower = (leader + 1) % 3, other = (leader + 2) % 3;
+    cf_put_begin(&f, follower, &q[0], "k", "v");
+    assert_true(cf_run_until(&f, all_have_an_uncommitted_entry, 100));
+    f.is_cut[follower][leader] = f.is_cut[other][leader] = true; /* silently, unlike cf_cut */
+    for (unsigned i = 1; i < ARRAY_LEN(q); i++) {
+        cf_put_begin(&f, follower, &q[i], "k", "v");
+        cf_run(&f, 40);
     }
+    cf_run(&f, 2000);
+    for (unsigned i = 0; i < ARRAY_LEN(q); i++) {
+        assert_true(q[i].is_done);
+        assert_int_equal(q[i].req.err, 0);
+        assert_int_equal(q[i].req.header_rev, 3 + i);
+    }
+    assert_int_equal(cf_status(&f, follower).rev, 2 + ARRAY_LEN(q));
+}
+
+static void a_canceled_write_is_not_repeated(void **state)
+{
+    (void)state;
+    static char large[LIMIT_LARGE_REQUEST_BYTES + 1];
+    struct cf_request q[2];
+    unsigned leader = start_three(), follower = (leader + 1) % 3;
+    memset(large, 'v', sizeof(large) - 1);
+    f.is_cut[follower][leader] = true;
+    cf_put_begin(&f, follower, &q[0], "small", "v");
+    cf_put_begin(&f, follower, &q[1], "large", large);
+    cf_run(&f, 10);
+    cf_isolate(&f, leader, true);
+    driver_cancel(f.members[follower].driver, &q[0].req);
+    driver_cancel(f.members[follower].driver, &q[1].req);
+    cf_run(&f, 5000);
+    assert_true(q[0].is_done && q[1].is_done);
+    assert_int_equal(cf_status(&f, follower).rev, 2);
 }
 
 static void a_write_after_a_disconnect_goes_to_the_next_leader(void **state)
@@ -134,11 +161,11 @@ static void a_write_inside_a_snapshot_is_not_reported_lost(void **state)
     }
     cf_start_all(&f);
     cf_settle(&f);
+    cf_run(&f, 200);
     unsigned leader = cf_wait_leader(&f), a = (leader + 1) % 3, b = (leader + 2) % 3;
     struct cf_request q;
-    f.is_cut[a][leader] = f.is_cut[b][leader] = true;
     cf_put_begin(&f, leader, &q, "replicated", "v");
-    cf_run(&f, 20);
+    assert_true(cf_run_until(&f, all_have_an_uncommitted_entry, 100));
     cf_isolate(&f, leader, true);
     cf_run(&f, 2500);
     for (unsigned i = 0; i < 200; i++) {
@@ -153,6 +180,7 @@ static void a_write_inside_a_snapshot_is_not_reported_lost(void **state)
     assert_false(q.is_done);
     cf_run(&f, 7000);
     assert_true(q.is_done);
+    assert_int_equal(cf_status(&f, leader).rev, 202);
 }
 
 static void a_forgotten_leader_is_expected_back_for_one_election_timeout(void **state)
@@ -193,8 +221,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(graceful_stop_completes_accepted_writes, teardown),
-        cmocka_unit_test_teardown(lost_write_fails_before_its_timeout, teardown),
-        cmocka_unit_test_teardown(a_forwarded_write_waits_for_its_timeout, teardown),
+        cmocka_unit_test_teardown(a_deposed_leader_repeats_its_lost_write, teardown),
+        cmocka_unit_test_teardown(forwarded_writes_are_applied_once_and_in_order, teardown),
+        cmocka_unit_test_teardown(a_canceled_write_is_not_repeated, teardown),
         cmocka_unit_test_teardown(a_write_after_a_disconnect_goes_to_the_next_leader, teardown),
         cmocka_unit_test_teardown(a_write_inside_a_snapshot_is_not_reported_lost, teardown),
         cmocka_unit_test_teardown(a_forgotten_leader_is_expected_back_for_one_election_timeout,

@@ -193,7 +193,7 @@ static void propose(struct cluster *c, struct node *n, unsigned count)
         b->len = ENTRY_BYTES;
         const struct raft_entry e = {.data = slice_make(b->data, b->len), .owner = b};
         replica_begin_step(n->replica, c->now_ms);
-        assert_int_equal(replica_propose(n->replica, &e, 1), 0);
+        assert_int_equal(replica_propose(n->replica, &e, 1, false), 0);
         rcbuf_unref(b);
         run_iteration(c, n);
     }
@@ -328,7 +328,7 @@ static void test_proposals_wait_without_a_leader(void **state)
     static const uint8_t byte = 1;
     const struct raft_entry e = {.data = slice_make(&byte, 1)};
     replica_begin_step(c->nodes[0].replica, c->now_ms);
-    assert_int_equal(replica_propose(c->nodes[0].replica, &e, 1), ERR_AGAIN);
+    assert_int_equal(replica_propose(c->nodes[0].replica, &e, 1, false), ERR_AGAIN);
 }
 
 int main(void)

@@ -1,0 +1,154 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Moves leadership to the member with the highest --leader-priority, by an ordinary transfer.
+ *
+ * Each member reports its priority in its heartbeat responses, and reports 0 while it is unfit to
+ * lead. etcd and Cairn 0.2.0 report nothing, and count as having the default.
+ *
+ * Damping: a member is preferred only after STABLE_MS of unbroken responses. When it regains
+ * leadership, or a transfer to it starts, it is not preferred again for HOLD_MS. Every member
+ * records the former, so it also binds the next leader. A leader with priority 0 waits for neither,
+ * but picks a held member last.
+ */
+#include "base/backoff.h"
+#include "base/log.h"
+#include "core/internal.h"
+
+enum {
+    STABLE_MS = 5000,
+    HOLD_MS = 60000,
+    RETRY_MS = 2000, /* a transfer that fails blocks writes for an election timeout */
+    SAMPLE_TICKS = 3,
+};
+
+static struct core_candidate *candidate_of(struct core *c, uint64_t id)
+{
+    struct core_candidate *all = c->priorities.candidates, *unused = NULL;
+    for (size_t i = 0; i < ARRAY_LEN(c->priorities.candidates); i++) {
+        if (all[i].id == id) {
+            return &all[i];
+        }
+    }
+    for (size_t i = 0; unused == NULL && i < ARRAY_LEN(c->priorities.candidates); i++) {
+        unused = membership_find(core_members(c), all[i].id) == NULL ? &all[i] : NULL;
+    }
+    ensure(unused != NULL);
+    *unused = (struct core_candidate){.id = id};
+    return unused;
+}
+
+/* ---- priorities in heartbeat responses, plus one ---- */
+
+static bool is_fit(struct core *c)
+{
+    return !core_is_diverged(c) && !core_is_wal_corrupt(c) && !core_disk_is_full(c) &&
+           backend_corruption(state_machine_backend(c->machine)).missing == 0 &&
+           core_disk_stall_ms(c) == 0 && !core_is_shutting_down(c) &&
+           !state_machine_is_frozen(c->machine) &&
+           state_machine_committed(c->machine) <=
+               state_machine_applied(c->machine) + LIMIT_APPLY_GAP;
+}
+
+static bool is_responding(const struct core *c, const struct core_candidate *m)
+{
+    return m->response_ms != 0 &&
+           c->now_ms - m->response_ms < replica_election_timeout_ms(c->replica) / 2;
+}
+
+void core_priorities_message(struct core *c, const struct raft_message *m)
+{
+    if (m->type == RAFT_MSG_HEARTBEAT) {
+        replica_set_heartbeat_note(c->replica,
+                                   is_fit(c) ? (uint64_t)c->config.leader_priority + 1 : 1);
+    } else if (m->type == RAFT_MSG_HEARTBEAT_RESP && m->term == core_term(c) &&
+               membership_find(core_members(c), m->from) != NULL) {
+        struct core_candidate *from = candidate_of(c, m->from);
+        uint64_t priority = m->index == 0 ? CORE_LEADER_PRIORITY_DEFAULT : m->index - 1;
+        if (priority != from->priority || !is_responding(c, from)) {
+            from->fit_since_ms = c->now_ms;
+        }
+        from->priority = priority;
+        from->response_ms = c->now_ms;
+    }
+}
+
+void core_priorities_new_leader(struct core *c)
+{
+    struct core_priorities *p = &c->priorities;
+    struct core_candidate *leader = candidate_of(c, replica_leader(c->replica));
+    /* A member's first turn is no return, so a restart soon afterward is not held against it. */
+    leader->held_until_ms = leader->has_led ? c->now_ms + HOLD_MS : 0;
+    leader->has_led = true;
+    p->attempts = 0;
+    p->attempt_ms = 0;
+    for (size_t i = 0; i < ARRAY_LEN(p->candidates); i++) {
+        p->candidates[i].response_ms = 0;
+    }
+}
+
+/* ---- transfers ---- */
+
+/* Returns a higher number for a better leader, and 0 if `m` must not become the leader now. */
+static uint64_t rank_of(const struct core *c, const struct core_candidate *m,
+                        const struct raft_member_status *progress)
+{
+    uint64_t own = c->config.leader_priority;
+    uint64_t connected_ms = replica_active_since_ms(c->replica, m->id);
+    bool is_held = c->now_ms < m->held_until_ms;
+    bool is_current =
+        progress->state == RAFT_PROGRESS_REPLICATE && progress->match >= c->priorities.older_commit;
+    if (progress->is_learner || m->priority <= own || !is_responding(c, m) || !is_current ||
+        connected_ms == 0) {
+        return 0;
+    }
+    if (own == 0) {
+        return is_held ? 1 : m->priority + 1;
+    }
+    bool is_stable =
+        c->now_ms - m->fit_since_ms >= STABLE_MS && c->now_ms - connected_ms >= STABLE_MS;
+    return is_stable && !is_held ? m->priority : 0;
+}
+
+/* Of equal members, the one that has been connected longest wins. */
+static struct core_candidate *best_candidate(struct core *c)
+{
+    struct raft_member_status all[2 * RAFT_MEMBERS_MAX];
+    size_t count = replica_progress(c->replica, all, ARRAY_LEN(all));
+    struct core_candidate *best = NULL;
+    uint64_t best_rank = 0;
+    for (size_t i = 0; i < count && i < ARRAY_LEN(all); i++) {
+        struct core_candidate *m = candidate_of(c, all[i].id);
+        uint64_t rank = m->id == c->member_id ? 0 : rank_of(c, m, &all[i]);
+        if (rank > best_rank || (best != NULL && rank == best_rank &&
+                                 replica_active_since_ms(c->replica, m->id) <
+                                     replica_active_since_ms(c->replica, best->id))) {
+            best = m;
+            best_rank = rank;
+        }
+    }
+    return best;
+}
+
+void core_priorities_tick(struct core *c)
+{
+    struct core_priorities *p = &c->priorities;
+    if (p->ticks++ % SAMPLE_TICKS == 0) { /* under load, every follower is slightly behind */
+        p->older_commit = p->recent_commit;
+        p->recent_commit = state_machine_committed(c->machine);
+    }
+    if (!replica_is_leader(c->replica) || !replica_raft_is_leader(c->replica) || c->fatal != 0 ||
+        core_is_shutting_down(c) || replica_transferee(c->replica) != 0 ||
+        c->now_ms < p->attempt_ms) {
+        return;
+    }
+    struct core_candidate *to = best_candidate(c);
+    if (to != NULL) {
+        log_info("transferring leadership to a member with a higher --leader-priority",
+                 LOG_HEX("transferee-member-id", to->id),
+                 LOG_U64("transferee-priority", to->priority),
+                 LOG_U64("local-priority", c->config.leader_priority));
+        to->held_until_ms = c->now_ms + HOLD_MS;
+        p->attempt_ms = c->now_ms + backoff_ms(++p->attempts, RETRY_MS, HOLD_MS);
+        replica_transfer_leadership(c->replica, to->id);
+    }
+}
