@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests the promotion and the reseed of a standby, with Cairn as the source."""
 import os
+import subprocess
 import time
 
 import pytest
@@ -81,6 +82,42 @@ def test_failed_promotion_resumes_following(t):
     (s.data_dir / 'member.new/foreign').mkdir(parents=True)
     assert 'unexpected file foreign' in s.ctl('standby', 'promote', '--force', '--yes', ok=False)[1]
     s.assert_equal()
+
+
+def promotion_start(s):
+    return subprocess.Popen([s.t.bin('cairnctl'), f'--endpoints={s.endpoint}', 'standby', 'promote'], stderr=subprocess.PIPE, text=True)
+
+
+def test_planned_refuses_writes_without_a_revision(t):
+    source = Source(t, has_auth=False).create()
+    s = Standby(source).start()
+    caller = source.caller()
+    t.processes.append(promotion := promotion_start(s))
+    while promotion.poll() is None:
+        grant(caller, 600)
+        time.sleep(0.002)
+    assert 'its leases or users changed' in promotion.stderr.read()
+
+
+def test_force_takes_over_and_keeps_the_parent_timeline(t):
+    """The member in between has no timeline, and --initial-cluster no longer matches the peer URL."""
+    source = Source(t, has_auth=False).create()
+    s = Standby(source, has_backup=True).start()
+    source.ctl('put', 'a', 'old')
+    s.catch_up()
+    s.ctl('backup', 'wait')
+    fall_behind(source, s, 'new')
+    s.repository.rename(t.dir / 'away')
+    s.args += ['--initial-advertise-peer-urls=http://127.0.0.1:1']
+    s.start(wait=False).catch_up()
+    t.processes.append(promotion_start(s))
+    until('the planned promotion runs', lambda: s.status().get('promotion_stage'))
+    source.cut()
+    s.ctl('standby', 'promote', '--force', '--yes')
+    (t.dir / 'away').rename(s.repository)
+    s.ctl('backup', 'wait')
+    until('the backup is green', lambda: backup_findings(s) == (set(), 0))
+    assert value_of(s.restore('restored').start(), 'a') == 'new' and '127.0.0.1:1,' in s.ctl('member', 'list')[0]
 
 
 def fall_behind(source, s, value):

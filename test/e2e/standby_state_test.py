@@ -131,3 +131,16 @@ def test_many_leases_and_a_reused_id(t):
     s.ctl('standby', 'verify')
     assert sorted(s.ctl('lease', 'list')[0].split()) == sorted(source.ctl('lease', 'list')[0].split())
     assert all(granted_ttl(s, lease) == leases[lease] for lease in list(leases)[::111])
+
+
+def test_verify_copies_other_users_at_the_same_auth_revision(t):
+    source = Source(t, has_auth=False).create()
+    source.ctl('put', 'a', '1')
+    source.ctl('snapshot', 'save', 'old.db')
+    source.ctl('role', 'add', 'undone')
+    s = Standby(source).start()
+    s.stop()
+    restore_source(source)
+    source.ctl('role', 'add', 'current')
+    s.start().ctl('standby', 'verify')
+    assert s.ctl('role', 'list')[0] == 'current\n'

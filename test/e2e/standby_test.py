@@ -184,6 +184,9 @@ def test_backup_keeps_the_version_of_the_source(t):
     assert s.ctl('upgrade', 'finish', ok=False)[2] != 0 and 'upgrade finish' not in s.ctl('doctor', '-w', 'json', ok=False)[0]
     time.sleep(5)
     assert json.loads(s.get('/version')[1])['storage'] == '3.6.0'
+    s.stop()
+    s.args += ['--compatibility-version=3.7']
+    assert 'Remove --compatibility-version' in s.refusal()
 
 
 def test_changed_password_is_reported(t):

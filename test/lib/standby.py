@@ -43,10 +43,11 @@ class Relay:
         try:
             with near, socket.create_connection(('127.0.0.1', self.target)) as far:
                 while not self.is_closed:
+                    readable = select.select([near, far], [], [], 0.1)[0]
                     if self.is_cut:
                         time.sleep(0.05)
                         continue
-                    for s in select.select([near, far], [], [], 0.1)[0]:
+                    for s in readable:
                         if not (data := s.recv(1 << 16)):
                             return
                         (far if s is near else near).sendall(data)

@@ -340,7 +340,8 @@ static int promotion_await(struct session *s)
                         "the standby restarted before it was promoted. Run the command again");
     }
     if (s->status.problem.len > 0 && !cli_bool(c->cli, "force")) {
-        buf_append_cstr(&c->advice, "  If the source is lost for good, add --force.\n");
+        buf_append_cstr(&c->advice, "  `cairnctl doctor` gives the next step. Only if the source "
+                                    "is lost for good, add --force.\n");
     }
     return cli_fail(&c->fail, CLI_RC_ERROR, "the standby was not promoted: %.*s",
                     TEXT(s->status.promotion->failure));

@@ -387,6 +387,7 @@ static void attempt_start(struct standby *s)
 {
     struct follow *f = &s->follow;
     f->stage = FOLLOW_DIGEST;
+    s->users.is_proven = false;
     f->start_rev = standby_rev(s);
     f->stall_ms = f->stall_ms == 0 ? STALL_MS : f->stall_ms;
     f->is_in_job = true;

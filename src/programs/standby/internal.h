@@ -180,6 +180,7 @@ struct users {
     uint64_t version;     /* the source's backup_auth_version */
     uint64_t download_ms; /* earliest start of the next download */
     struct standby_job job;
+    bool is_proven; /* they were copied since the watch last started */
     struct buf exported;
     struct standby_request entry;
 };
@@ -192,6 +193,7 @@ struct verify {
     uint64_t retry_ms;  /* earliest start of a scheduled one */
     uint64_t followed_ms;
     unsigned attempts, mismatches;
+    bool is_repeated; /* another was requested while this one ran */
     struct source_call call;
     struct mvcc_hash_value theirs;
     struct standby_request ours;
@@ -237,8 +239,10 @@ struct replace {
     uint64_t total_bytes; /* of that view */
     struct standby_job job;
     struct standby_switch to;
-    struct buf token;
+    struct buf token, cluster;
     bool may_be_committed;
+    bool wants_force; /* a forced promotion waits for the running job */
+    uint64_t copies;  /* standby.copies when the database was copied */
 };
 
 struct standby {
@@ -275,6 +279,7 @@ struct standby {
     struct follow follow;
     struct poll poll;
     struct download download; /* of the seed, the users or a reseed; never of two at once */
+    uint64_t copies;          /* entries that added or changed leases or users */
     struct leases leases;
     struct users users;
     struct verify verify;
@@ -425,7 +430,7 @@ void users_tick(struct standby *s);
 
 /* ---- verify.c ---- */
 
-/* Starts a verification, unless one is running. */
+/* Starts a verification, now or after the running one. */
 void verify_start(struct standby *s);
 /* Advances a verification, or starts a scheduled one. */
 void verify_tick(struct standby *s);

@@ -160,6 +160,7 @@ static void change_append(struct standby *s, int64_t id, int64_t ttl_s, struct b
     bool is_copied;
     int64_t local_s = local_ttl(s, id, &is_copied);
     if (local_s != ttl_s || (!is_copied && ttl_s != 0 && ttl_s != MVCC_PLACEHOLDER_TTL_S)) {
+        s->copies += ttl_s != 0 && (!is_copied || ttl_s > local_s);
         schema_lease_encode(&lease, &(struct schema_lease){id, ttl_s, 0});
         wire_append_message(out, ENTRY_LEASE, buf_slice(&lease));
     }

@@ -44,7 +44,20 @@ static void job_start(struct standby *s, enum replace_stage stage,
 
 bool replace_is_promoting(const struct standby *s)
 {
-    return s->replace.stage != REPLACE_IDLE && s->replace.kind != REPLACE_RESEED;
+    return s->replace.wants_force ||
+           (s->replace.stage != REPLACE_IDLE && s->replace.kind != REPLACE_RESEED);
+}
+
+/* A running member ignores --initial-cluster, so that may be out of date. */
+static void cluster_format(const struct driver_config *dc, struct buf *out)
+{
+    struct strv urls = {0};
+    strv_split(&urls, dc->advertise_peer_urls, ',');
+    buf_clear(out);
+    for (size_t i = 0; i < urls.count; i++) {
+        buf_printf(out, "%s%s=%s", i > 0 ? "," : "", dc->name, urls.items[i]);
+    }
+    strv_deinit(&urls);
 }
 
 /* The random token gives the member a cluster ID that no other cluster has. */
@@ -65,11 +78,13 @@ void replace_prepare(struct standby *s, int64_t old_rev)
                   .source = s->state.source,
                   .highest_rev = s->state.highest_rev},
         .old_rev = old_rev};
-    r->to.conf.initial_cluster = dc->initial_cluster;
+    cluster_format(dc, &r->cluster);
+    r->to.conf.initial_cluster = buf_cstr(&r->cluster);
     r->to.conf.initial_cluster_token = buf_cstr(&r->token);
     r->to.conf.initial_advertise_peer_urls = dc->advertise_peer_urls;
     if (old_rev != 0) {
-        r->to.parent = backup_agent_timeline(node_parts(s->node)->backup);
+        r->to.parent = (struct backup_timeline){(uint32_t)s->state.timeline,
+                                                core_cluster_id(driver_core(s->driver))};
     }
 }
 
@@ -144,14 +159,13 @@ static void on_cleared(struct standby *s)
     }
 }
 
-/* Returns true once the source has responded to a read that began in this stage. */
-static bool has_source_responded(struct standby *s)
+/* Returns true once the source has responded to a read that began after `ms`. */
+static bool has_source_responded(struct standby *s, uint64_t ms)
 {
-    const struct replace *r = &s->replace;
-    if (s->follow.stage != FOLLOW_ENDED && poll_has_read_after(s, r->stage_ms)) {
+    if (s->follow.stage != FOLLOW_ENDED && poll_has_read_after(s, ms)) {
         return true;
     }
-    if (s->follow.stage == FOLLOW_ENDED || env_mono_ms(s->env) - r->stage_ms >= SOURCE_WAIT_MS) {
+    if (s->follow.stage == FOLLOW_ENDED || env_mono_ms(s->env) - ms >= SOURCE_WAIT_MS) {
         fail(s, "%s",
              s->follow.stage == FOLLOW_ENDED ? status_problem(s)
              : s->poll.failure[0] != '\0'    ? s->poll.failure
@@ -191,7 +205,7 @@ static void reseed_continue(struct standby *s)
     struct replace *r = &s->replace;
     if (r->stage == RESEED_PRUNING) {
         stage_set(s, RESEED_CHECKING);
-    } else if (r->stage == RESEED_CHECKING && has_source_responded(s)) {
+    } else if (r->stage == RESEED_CHECKING && has_source_responded(s, r->stage_ms)) {
         log_info("reseeding the standby", LOG_STR("reason", r->cause));
         stage_set(s, RESEED_DOWNLOADING);
         download_start_copy(s);
@@ -199,7 +213,7 @@ static void reseed_continue(struct standby *s)
         fail(s, "%s", s->download.failure);
     } else if (r->stage == RESEED_DOWNLOADING && !s->download.is_active) {
         stage_set(s, RESEED_CONFIRMING);
-    } else if (r->stage == RESEED_CONFIRMING && has_source_responded(s)) {
+    } else if (r->stage == RESEED_CONFIRMING && has_source_responded(s, r->stage_ms)) {
         replace_prepare(s, standby_rev(s));
         r->to.conf.file = s->download.path;
         job_start(s, REPLACE_BUILDING, build_run);
@@ -208,19 +222,10 @@ static void reseed_continue(struct standby *s)
 
 /* ---- a promotion ---- */
 
-void replace_promote(struct standby *s, bool is_forced)
+static void promotion_start(struct standby *s, bool is_forced)
 {
     struct replace *r = &s->replace;
-    bool is_reseed = r->kind == REPLACE_RESEED;
-    /* Force takes over from whatever only waits for the source. */
-    bool may_take_over = is_forced && !r->job.is_busy && r->stage <= PROMOTE_VERIFYING;
-    if (r->stage != REPLACE_IDLE && !may_take_over) {
-        if (is_reseed) {
-            standby_reason(r->promotion_failure,
-                           "the standby is being reseeded. Try again afterward");
-        }
-        return;
-    }
+    r->wants_force = false;
     log_info("promoting the standby", LOG_BOOL("force", is_forced));
     r->kind = is_forced ? REPLACE_FORCED : REPLACE_PLANNED;
     r->promotion_failure[0] = '\0';
@@ -230,6 +235,21 @@ void replace_promote(struct standby *s, bool is_forced)
     if (is_forced) {
         follow_suspend(s);
         download_cancel(s);
+    }
+}
+
+void replace_promote(struct standby *s, bool is_forced)
+{
+    struct replace *r = &s->replace;
+    bool is_reseed_built =
+        r->kind == REPLACE_RESEED && r->stage >= REPLACE_BUILDING && r->stage != REPLACE_CLEARING;
+    if (r->stage == REPLACE_IDLE) {
+        promotion_start(s, is_forced);
+    } else if (is_forced && r->kind != REPLACE_FORCED && !is_reseed_built) {
+        r->wants_force = true;
+        standby_wake(s);
+    } else if (r->kind == REPLACE_RESEED) {
+        standby_reason(r->promotion_failure, "the standby is being reseeded. Try again afterward");
     }
 }
 
@@ -253,7 +273,7 @@ static void quiet_continue(struct standby *s)
 {
     struct replace *r = &s->replace;
     uint64_t now = env_mono_ms(s->env);
-    if (r->quiet_rev == 0 && has_source_responded(s)) {
+    if (r->quiet_rev == 0 && has_source_responded(s, r->stage_ms)) {
         r->quiet_rev = s->poll.source_rev;
         r->quiet_ms = now;
     }
@@ -278,6 +298,7 @@ static void view_start(struct standby *s)
     struct replace *r = &s->replace;
     replace_prepare(s, standby_rev(s));
     r->to.state.last_rev = r->to.old_rev;
+    r->copies = s->copies;
     if (r->kind == REPLACE_FORCED) { /* S7 */
         r->to.state.start_rev = backup_bump_revision(
             s->state.highest_rev > r->to.old_rev ? s->state.highest_rev : r->to.old_rev);
@@ -323,6 +344,34 @@ static void commit_start(struct standby *s)
     job_start(s, REPLACE_COMMITTING, commit_run);
 }
 
+static bool is_compared(const struct copy *c, bool is_idle, uint64_t since_ms)
+{
+    return is_idle && c->start_ms >= since_ms;
+}
+
+/* Grants of leases and changes of users create no revision, so they are compared once more too. */
+static void confirm_continue(struct standby *s)
+{
+    struct replace *r = &s->replace;
+    const struct copy *users = &s->users.copy, *leases = &s->leases.copy;
+    if (!is_compared(users, s->users.stage == USERS_IDLE, r->stage_ms) ||
+        !is_compared(leases, s->leases.stage == LEASES_IDLE, r->stage_ms)) {
+        r->progress_ms = env_mono_ms(s->env); /* the last read on the source follows them */
+        if (r->progress_ms - r->stage_ms >= SOURCE_WAIT_MS &&
+            (!s->follow.is_verified || s->poll.failure[0] != '\0')) {
+            fail(s, "the connection to the source was lost");
+        }
+    } else if (users->problem[0] != '\0' || leases->problem[0] != '\0') {
+        fail(s, "cannot confirm the source's users and leases: %s",
+             users->problem[0] != '\0' ? users->problem : leases->problem);
+    } else if (s->copies != r->copies) {
+        fail(s, "the source still takes writes: its leases or users changed. Stop its clients, and "
+                "try again");
+    } else if (has_source_responded(s, r->progress_ms)) {
+        commit_start(s);
+    }
+}
+
 static void promotion_continue(struct standby *s)
 {
     struct replace *r = &s->replace;
@@ -338,20 +387,33 @@ static void promotion_continue(struct standby *s)
         fail(s, "the standby cannot store its last revisions. Run `cairnctl doctor`");
     } else if (r->stage == PROMOTE_VIEWING && !r->view.is_busy) {
         on_view(s);
-    } else if (r->stage == PROMOTE_CONFIRMING && has_source_responded(s) && is_source_quiet(s)) {
-        commit_start(s);
+    } else if (r->stage == PROMOTE_CONFIRMING && is_source_quiet(s)) {
+        confirm_continue(s);
     }
 }
 
 /* ---- both ---- */
 
+/* The repository may be unreachable when the next member needs its parent timeline. */
+static void timeline_record(struct standby *s)
+{
+    uint32_t number = backup_agent_timeline(node_parts(s->node)->backup);
+    if (number != 0 && number != s->state.timeline) {
+        s->state.timeline = number;
+        standby_save(s);
+    }
+}
+
 void replace_tick(struct standby *s)
 {
     struct replace *r = &s->replace;
+    timeline_record(s);
     if (r->job.is_busy || r->stage == REPLACE_RESTARTING) {
         return;
     }
-    if (r->stage == REPLACE_IDLE) {
+    if (r->wants_force && (r->stage <= PROMOTE_VERIFYING || r->stage == PROMOTE_CONFIRMING)) {
+        promotion_start(s, true); /* it takes over from whatever waits for the source */
+    } else if (r->stage == REPLACE_IDLE) {
         reseed_start_if_due(s);
     } else if (r->stage == REPLACE_CLEARING) {
         on_cleared(s);
@@ -360,6 +422,7 @@ void replace_tick(struct standby *s)
         fail(s, "%s", buf_cstr(&r->job.error));
     } else if (r->stage == REPLACE_BUILDING && r->kind == REPLACE_PLANNED) {
         stage_set(s, PROMOTE_CONFIRMING);
+        s->users.copy.due_ms = s->leases.copy.due_ms = 0;
     } else if (r->stage == REPLACE_BUILDING) {
         commit_start(s);
     } else if (r->stage == REPLACE_COMMITTING) {
@@ -376,7 +439,7 @@ void replace_tick(struct standby *s)
 void replace_describe(const struct standby *s, struct buf *out)
 {
     static const char *const texts[] = {
-        [REPLACE_IDLE] = "",
+        [REPLACE_IDLE] = "starting",
         [RESEED_PRUNING] = "removing old directories",
         [RESEED_CHECKING] = "checking the source",
         [RESEED_DOWNLOADING] = "downloading the source's snapshot",

@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "base/thread_role.h"
+#include "schema/compat_pin.h"
 #include "standby/internal.h"
 #include "tls/context.h"
 
@@ -235,6 +236,24 @@ static int state_load(struct standby *s, bool has_source, struct buf *error)
     return 0;
 }
 
+/* A pin would raise the version at once. */
+static int pin_check(const struct standby *s, struct buf *error)
+{
+    const struct compat_rules *pin = s->member->driver.pin;
+    char *db = data_dir_path(s->data_dir, DATA_DIR_DB);
+    struct semver version =
+        pin == NULL ? (struct semver){0} : compat_db_version_read(s->env->disk, db).version;
+    mem_free(db);
+    if (pin == NULL || semver_is_undecided(version) || pin->version.minor <= version.minor) {
+        return 0;
+    }
+    buf_printf(error,
+               "it has the source's version 3.%u, which could not open a backup of version 3.%u. "
+               "Remove --compatibility-version",
+               (unsigned)version.minor, (unsigned)pin->version.minor);
+    return ERR_UNSUPPORTED;
+}
+
 /* The file only informs the status, so an error must not stop the member. */
 static void promoted_open(struct standby *s, bool has_source)
 {
@@ -271,6 +290,7 @@ int standby_open(const struct standby_options *o, struct node_config *member, st
         return 0;
     }
     int err = o->has_data ? state_load(s, has_source, error) : 0;
+    err = err == 0 && s->state.cluster_id != 0 ? pin_check(s, error) : err;
     if (err == 0 && has_source) {
         buf_clear(&s->state.source);
         strv_join(&s->state.source, o->endpoints, ",");
@@ -348,7 +368,7 @@ void standby_close(struct standby *s)
     }
     struct buf *bufs[] = {&s->state.source,         &s->save.error,      &s->leases.job.error,
                           &s->leases.list.response, &s->users.job.error, &s->users.exported,
-                          &s->replace.job.error,    &s->replace.token};
+                          &s->replace.job.error,    &s->replace.token,   &s->replace.cluster};
     for (size_t i = 0; i < ARRAY_LEN(bufs); i++) {
         buf_deinit(bufs[i]);
     }

@@ -39,6 +39,7 @@ static int state_parse(const char *text, struct standby_state *out)
         !number_parse(text, "\nequal-time=", &out->equal_s) ||
         !number_parse(text, "\nequal-revision=", &out->equal_rev) ||
         !number_parse(text, "\nhighest-revision=", &out->highest_rev) ||
+        !number_parse(text, "\ntimeline=", &out->timeline) ||
         !number_parse(text, "\nlast-revision=", &out->last_rev) ||
         !number_parse(text, "\nstart-revision=", &out->start_rev) ||
         !number_parse(text, "\nplaceholder-leases=", &out->placeholder_leases)) {
@@ -80,6 +81,7 @@ int standby_state_save(struct env_disk *disk, const char *data_dir,
                "difference=%s\nequal-time=%" PRId64 "\nequal-revision=%" PRId64
                "\nhighest-revision=%" PRId64 "\n",
                state->difference, state->equal_s, state->equal_rev, state->highest_rev);
+    buf_printf(&text, "timeline=%" PRId64 "\n", state->timeline);
     if (state->last_rev != 0) {
         buf_printf(&text,
                    "last-revision=%" PRId64 "\nstart-revision=%" PRId64

@@ -21,6 +21,7 @@ struct standby_state {
     int64_t equal_s;                       /* Unix time of the last equal hashes; 0: none */
     int64_t equal_rev;
     int64_t highest_rev; /* that the source has reported, as of the last save */
+    int64_t timeline;    /* number of the backup timeline that this member last wrote; 0: none */
     /* Only after a promotion. */
     int64_t last_rev;  /* the last revision from the source */
     int64_t start_rev; /* of a forced promotion; otherwise 0 */

@@ -158,13 +158,17 @@ static int file_carry(const struct standby_switch *w, const char *staged, enum d
 static int files_write(const struct standby_switch *w, struct buf *error)
 {
     struct env_disk *disk = w->staging.disk;
-    const struct backup_origin origin = {
-        .parent = w->parent, .revision = w->old_rev, .start_revision = w->state.start_rev};
+    struct backup_origin origin = {.parent = w->parent, .revision = w->old_rev};
+    /* A member without a timeline of its own passes on its parent. */
+    if (origin.parent.number == 0 && backup_origin_load(disk, w->staging.data_dir, &origin) != 0) {
+        origin.parent.number = 0;
+    }
+    origin.start_revision = w->state.start_rev;
     char *staged = restore_staging_data_dir(&w->staging);
     int err = standby_state_save(disk, staged, &w->state);
     err = err != 0 ? err : file_carry(w, staged, DATA_DIR_QUOTA);
     err = err != 0 ? err : file_carry(w, staged, DATA_DIR_BACKUP_TIMELINES);
-    err = err != 0 || w->parent.number == 0 ? err : backup_origin_save(disk, staged, &origin);
+    err = err != 0 || origin.parent.number == 0 ? err : backup_origin_save(disk, staged, &origin);
     err = disk_failed(disk, err, "write to", staged, error);
     mem_free(staged);
     return err;

@@ -36,7 +36,7 @@ struct standby_switch {
     struct bolt_tx *tx;            /* the database to copy, for a promotion; borrowed */
     struct standby_state state;    /* of the new member; the build counts its placeholder leases */
     int64_t old_rev;               /* of the old member; 0: there is none */
-    struct backup_timeline parent; /* of the old member's backup; number 0: unknown */
+    struct backup_timeline parent; /* of the old member's backup; number 0: none */
     _Atomic uint64_t copied_bytes; /* output: progress */
     _Atomic bool is_canceled;      /* ends a copy with ERR_CLOSED */
 };

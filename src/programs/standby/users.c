@@ -4,6 +4,9 @@
  *
  * No method returns password hashes, so they come from a snapshot. It is downloaded only after
  * AuthStatus has shown a change, and the pause between downloads grows with its size.
+ *
+ * A source that was restored while the watch was down may have other users at the same auth revision.
+ * The first verification after each start of the watch therefore copies them in any case.
  */
 #include "auth/auth.h"
 #include "backup/repository/change_log.h"
@@ -26,10 +29,12 @@ static void on_status(struct standby *s)
     struct core *core = driver_core(s->driver);
     u->version = backup_auth_version(source_number(&u->status, STATUS_REVISION),
                                      source_number(&u->status, STATUS_ENABLED) != 0);
+    bool is_same =
+        u->version == backup_auth_version(core_auth_revision(core), core_auth_is_enabled(core));
+    bool has_never_changed = core_auth_revision(core) == SCHEMA_AUTH_REVISION_FIRST;
     if (u->status.failure[0] != '\0') {
         users_end(s, u->status.failure);
-    } else if (u->version ==
-               backup_auth_version(core_auth_revision(core), core_auth_is_enabled(core))) {
+    } else if (is_same && (!u->copy.is_forced || u->is_proven || has_never_changed)) {
         users_end(s, NULL);
     } else if (env_mono_ms(s->env) < u->download_ms && !u->copy.is_forced) {
         users_end(s, "they have changed again; the next copy follows within 10 minutes");
@@ -37,7 +42,8 @@ static void on_status(struct standby *s)
     } else if (follow_is_off(s)) {
         users_end(s, "the standby does not follow its source");
     } else {
-        standby_reason(u->copy.problem, "they have changed, and are being copied");
+        standby_reason(u->copy.problem, "%s",
+                       is_same ? "" : "they have changed, and are being copied");
         u->stage = USERS_DOWNLOADING;
         download_start_copy(s);
     }
@@ -88,6 +94,8 @@ static void on_read(struct standby *s)
         users_end(s, "the connection to the source was lost");
     } else {
         u->stage = USERS_STORING;
+        u->is_proven = true;
+        s->copies++;
         standby_propose(s, &u->entry, &(struct wire_standby){.users = buf_slice(&u->exported)});
     }
 }

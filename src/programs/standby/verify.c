@@ -31,6 +31,10 @@ static void verify_end(struct standby *s, const char *failure)
     if (v->failure[0] != '\0') {
         log_warn("cannot verify the standby", LOG_STR("reason", v->failure));
     }
+    if (v->is_repeated) {
+        v->is_repeated = false;
+        verify_start(s);
+    }
     standby_wake(s);
 }
 
@@ -45,6 +49,8 @@ void verify_start(struct standby *s)
         v->retry_ms = v->followed_ms + (interval_ms < RETRY_MS ? interval_ms : RETRY_MS);
         s->leases.copy.is_requested = s->users.copy.is_requested = true;
         standby_wake(s);
+    } else {
+        v->is_repeated = true;
     }
 }
 

@@ -85,8 +85,8 @@ void backup_agent_stop(struct backup_agent *b, void (*on_stopped)(void *arg), vo
 void backup_agent_close(struct backup_agent *b);
 /* Sets the backup metrics in `m`. */
 void backup_agent_collect(const struct backup_agent *b, struct metrics *m);
-/* Returns the timeline that this member uploads to. Its number is 0 if there is none. */
-struct backup_timeline backup_agent_timeline(const struct backup_agent *b);
+/* Returns the number of the timeline that this member uploads to, or 0. */
+uint32_t backup_agent_timeline(const struct backup_agent *b);
 /* Returns the TLS context for the repository, which the agent owns, or NULL if there is none. */
 struct tls_context *backup_agent_tls_context(const struct backup_agent *b);
 

@@ -213,11 +213,11 @@ void backup_agent_collect_status(const struct backup_agent *b, struct metrics *m
     mem_free(s);
 }
 
-struct backup_timeline backup_agent_timeline(const struct backup_agent *b)
+uint32_t backup_agent_timeline(const struct backup_agent *b)
 {
     struct backup_uploader_stats st = {0};
     if (b->uploader != NULL) {
         backup_uploader_stats(b->uploader, &st);
     }
-    return (struct backup_timeline){st.timeline, core_cluster_id(driver_core(b->options.driver))};
+    return st.timeline;
 }
