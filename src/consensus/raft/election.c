@@ -170,6 +170,9 @@ int raft_on_vote_resp(struct raft *r, const struct raft_message *m)
         campaign(r, RAFT_CAMPAIGN_ELECTION);
     } else if (tally.result == QUORUM_WON) {
         become_leader(r);
+        if (r->config.offers_bound_proposals) { /* or the followers' first writes are unbound */
+            raft_broadcast_heartbeat(r);
+        }
         /* Raft paper 5.2: a candidate with a majority leads and announces it at once. */
         raft_broadcast_append(r);
     }

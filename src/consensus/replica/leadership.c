@@ -4,8 +4,8 @@
  * the local disk is stalled or full (architecture.md, Failure handling).
  *
  * Losing a leader blocks writes for an election timeout, and a transfer avoids that. At shutdown
- * the target is the voter that has been connected longest, with at most two attempts. For disk
- * problems it is the voter with the longest matching log.
+ * the target is the caller's choice or the voter that has been connected longest, with at most two
+ * attempts. For disk problems it is the voter with the longest matching log.
  *
  * Invariants:
  * L1  `role` and `leader` are those of the last Ready. raft may be ahead (see
@@ -212,11 +212,11 @@ static bool retry_transfer(struct replica *r)
     return true;
 }
 
-void replica_step_down_begin(struct replica *r, uint64_t timeout_ms)
+void replica_step_down_begin(struct replica *r, uint64_t preferred, uint64_t timeout_ms)
 {
     ensure(r->leadership.step_down_deadline_ms == 0); /* called only once */
     r->leadership.has_resigned = true;
-    uint64_t to = replica_longest_connected(r, 0);
+    uint64_t to = preferred != 0 ? preferred : replica_longest_connected(r, 0);
     if (!replica_is_leader(r) || r->is_stopping || to == 0) {
         log_transfer_skipped(r);
         return;

@@ -277,8 +277,8 @@ void replica_log_transfer_finished(const struct replica *r);
 void replica_transfer_to_best_voter(struct replica *r, const char *reason);
 /* Prepares for shutdown. From now on the member ignores MsgTimeoutNow and starts no fast election.
  * If it is the leader and another voter is connected, it starts a transfer that may take up to
- * `timeout_ms`. */
-void replica_step_down_begin(struct replica *r, uint64_t timeout_ms);
+ * `timeout_ms`. The first attempt goes to `preferred`, unless that is 0. */
+void replica_step_down_begin(struct replica *r, uint64_t preferred, uint64_t timeout_ms);
 /* Returns true while the transfer for shutdown is in progress. */
 bool replica_is_stepping_down(const struct replica *r);
 /* Checks the transfer for shutdown and retries it once if it failed. Returns false when it has

@@ -288,6 +288,9 @@ static int on_message(struct core *c, const struct raft_message *m)
         return 0;
     }
     core_priorities_message(c, m);
+    if (m->type == RAFT_MSG_PROP && c->proposals.forwarded_count > 0) {
+        core_propose_flush(c); /* those that waited for a failed transfer come first */
+    }
     int err = replica_message(c->replica, m);
     if (err == ERR_CORRUPT) {
         return fail_log_conflict(c);

@@ -582,6 +582,8 @@ void core_lease_renew_now(struct core *c, struct core_request *r);
 void core_priorities_message(struct core *c, const struct raft_message *m);
 /* Records that another member, or this one, has become the leader. */
 void core_priorities_new_leader(struct core *c);
+/* Returns the best leader after this one has begun to stop, or 0 if none is known. */
+uint64_t core_priorities_successor(struct core *c);
 /* As the leader, transfers leadership to a member with a higher priority. */
 void core_priorities_tick(struct core *c);
 

@@ -3,7 +3,8 @@
  * Moves leadership to the member with the highest --leader-priority, by an ordinary transfer.
  *
  * Each member reports its priority in its heartbeat responses, and reports 0 while it is unfit to
- * lead. etcd and Cairn 0.2.0 report nothing, and count as having the default.
+ * lead. It also reports how many voters it is connected to, because a leader that reaches fewer
+ * would cut a member off. etcd and Cairn 0.2.0 report nothing, and count as having the default.
  *
  * Damping: a member is preferred only after STABLE_MS of unbroken responses. When it regains
  * leadership, or a transfer to it starts, it is not preferred again for HOLD_MS. Every member
@@ -19,6 +20,7 @@ enum {
     HOLD_MS = 60000,
     RETRY_MS = 2000, /* a transfer that fails blocks writes for an election timeout */
     SAMPLE_TICKS = 3,
+    NOTE_BASE = 256, /* a note is connected voters * NOTE_BASE + priority; 0 means no report */
 };
 
 static struct core_candidate *candidate_of(struct core *c, uint64_t id)
@@ -37,7 +39,7 @@ static struct core_candidate *candidate_of(struct core *c, uint64_t id)
     return unused;
 }
 
-/* ---- priorities in heartbeat responses, plus one ---- */
+/* ---- reports in heartbeat responses ---- */
 
 static bool is_fit(struct core *c)
 {
@@ -55,15 +57,28 @@ static bool is_responding(const struct core *c, const struct core_candidate *m)
            c->now_ms - m->response_ms < replica_election_timeout_ms(c->replica) / 2;
 }
 
+static uint64_t connected_voters(const struct core *c)
+{
+    return replica_connected_voters(c->replica, UINT64_MAX);
+}
+
+static uint64_t reported_priority(const struct core *c, uint64_t note)
+{
+    if (note == 0) {
+        return CORE_LEADER_PRIORITY_DEFAULT;
+    }
+    return note / NOTE_BASE >= connected_voters(c) ? note % NOTE_BASE : 0;
+}
+
 void core_priorities_message(struct core *c, const struct raft_message *m)
 {
     if (m->type == RAFT_MSG_HEARTBEAT) {
-        replica_set_heartbeat_note(c->replica,
-                                   is_fit(c) ? (uint64_t)c->config.leader_priority + 1 : 1);
+        uint64_t priority = is_fit(c) ? c->config.leader_priority : 0;
+        replica_set_heartbeat_note(c->replica, connected_voters(c) * NOTE_BASE + priority);
     } else if (m->type == RAFT_MSG_HEARTBEAT_RESP && m->term == core_term(c) &&
                membership_find(core_members(c), m->from) != NULL) {
         struct core_candidate *from = candidate_of(c, m->from);
-        uint64_t priority = m->index == 0 ? CORE_LEADER_PRIORITY_DEFAULT : m->index - 1;
+        uint64_t priority = reported_priority(c, m->index);
         if (priority != from->priority || !is_responding(c, from)) {
             from->fit_since_ms = c->now_ms;
         }
@@ -92,7 +107,7 @@ void core_priorities_new_leader(struct core *c)
 static uint64_t rank_of(const struct core *c, const struct core_candidate *m,
                         const struct raft_member_status *progress)
 {
-    uint64_t own = c->config.leader_priority;
+    uint64_t own = core_is_shutting_down(c) ? 0 : c->config.leader_priority;
     uint64_t connected_ms = replica_active_since_ms(c->replica, m->id);
     bool is_held = c->now_ms < m->held_until_ms;
     bool is_current =
@@ -102,7 +117,7 @@ static uint64_t rank_of(const struct core *c, const struct core_candidate *m,
         return 0;
     }
     if (own == 0) {
-        return is_held ? 1 : m->priority + 1;
+        return is_held && !core_is_shutting_down(c) ? 1 : m->priority + 1;
     }
     bool is_stable =
         c->now_ms - m->fit_since_ms >= STABLE_MS && c->now_ms - connected_ms >= STABLE_MS;
@@ -127,6 +142,12 @@ static struct core_candidate *best_candidate(struct core *c)
         }
     }
     return best;
+}
+
+uint64_t core_priorities_successor(struct core *c)
+{
+    const struct core_candidate *m = replica_raft_is_leader(c->replica) ? best_candidate(c) : NULL;
+    return m != NULL ? m->id : 0;
 }
 
 void core_priorities_tick(struct core *c)

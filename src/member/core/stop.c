@@ -31,7 +31,7 @@ void core_prepare_stop(struct core *c)
         return;
     }
     c->stop.deadline_ms = c->now_ms + timeout_ms;
-    replica_step_down_begin(c->replica, timeout_ms);
+    replica_step_down_begin(c->replica, core_priorities_successor(c), timeout_ms);
 }
 
 void core_stop(struct core *c)

@@ -114,6 +114,22 @@ static void forwarded_writes_are_applied_once_and_in_order(void **state)
     assert_int_equal(cf_status(&f, follower).rev, 2 + ARRAY_LEN(q));
 }
 
+static void a_write_is_repeated_if_a_new_leader_fails_at_once(void **state)
+{
+    (void)state;
+    unsigned old = start_three(), next = (old + 1) % 3, follower = (old + 2) % 3;
+    struct cf_request q;
+    assert_int_equal(cf_transfer(&f, old, f.members[next].id), 0);
+    cf_run(&f, 2);
+    assert_int_equal(cf_status(&f, follower).leader, f.members[next].id);
+    f.is_cut[next][old] = f.is_cut[next][follower] = true;
+    f.is_cut[old][next] = f.is_cut[follower][next] = true;
+    cf_put_begin(&f, follower, &q, "k", "v");
+    cf_run(&f, 5000);
+    assert_true(q.is_done);
+    assert_int_equal(q.req.err, 0);
+}
+
 static void a_canceled_write_is_not_repeated(void **state)
 {
     (void)state;
@@ -223,6 +239,7 @@ int main(void)
         cmocka_unit_test_teardown(graceful_stop_completes_accepted_writes, teardown),
         cmocka_unit_test_teardown(a_deposed_leader_repeats_its_lost_write, teardown),
         cmocka_unit_test_teardown(forwarded_writes_are_applied_once_and_in_order, teardown),
+        cmocka_unit_test_teardown(a_write_is_repeated_if_a_new_leader_fails_at_once, teardown),
         cmocka_unit_test_teardown(a_canceled_write_is_not_repeated, teardown),
         cmocka_unit_test_teardown(a_write_after_a_disconnect_goes_to_the_next_leader, teardown),
         cmocka_unit_test_teardown(a_write_inside_a_snapshot_is_not_reported_lost, teardown),

@@ -133,6 +133,35 @@ static void a_stopping_member_is_not_preferred(void **state)
     }
 }
 
+static void a_member_that_reaches_fewer_voters_is_not_preferred(void **state)
+{
+    (void)state;
+    start(7, 9, 5, 1);
+    cf_isolate(&f, 0, true);
+    cf_run(&f, 10000);
+    driver_peer_down(f.members[0].driver, f.members[2].id);
+    cf_cut(&f, 0, 1, false);
+    cf_run(&f, 80000);
+    assert_int_equal(cf_leader(&f), 1);
+    cf_cut(&f, 0, 2, false);
+    assert_true(cf_run_until(&f, first_leads, 10000));
+}
+
+static void a_stopping_leader_picks_the_highest_priority(void **state)
+{
+    (void)state;
+    for (unsigned next = 1; next <= 2; next++) {
+        start(8, 9, next == 1 ? 5 : 1, next == 2 ? 5 : 1);
+        assert_true(cf_run_until(&f, first_leads, 10000));
+        cf_run(&f, 500);
+        cf_stop(&f, 0);
+        assert_int_equal(cf_wait_leader(&f), next);
+        if (next == 1) {
+            cf_deinit(&f);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -142,6 +171,8 @@ int main(void)
         cmocka_unit_test_teardown(priority_zero_hands_leadership_on_at_once, teardown),
         cmocka_unit_test_teardown(priority_zero_leads_if_no_other_member_can, teardown),
         cmocka_unit_test_teardown(a_stopping_member_is_not_preferred, teardown),
+        cmocka_unit_test_teardown(a_member_that_reaches_fewer_voters_is_not_preferred, teardown),
+        cmocka_unit_test_teardown(a_stopping_leader_picks_the_highest_priority, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -303,7 +303,7 @@ static void test_stopping_leader_transfers_leadership(void **state)
     struct cluster *c = *state;
     struct node *old = leader(c);
     replica_begin_step(old->replica, c->now_ms);
-    replica_step_down_begin(old->replica, 1000);
+    replica_step_down_begin(old->replica, 0, 1000);
     assert_true(replica_is_stepping_down(old->replica));
     for (unsigned i = 0; replica_step_down_poll(old->replica); i++) {
         assert_in_range(i, 0, 100);
@@ -315,7 +315,7 @@ static void test_stopping_leader_transfers_leadership(void **state)
         struct node *n = &c->nodes[i];
         if (n != old && n != leader(c)) {
             replica_begin_step(n->replica, c->now_ms);
-            replica_step_down_begin(n->replica, 1000);
+            replica_step_down_begin(n->replica, 0, 1000);
             /* a follower has no leadership to transfer */
             assert_false(replica_is_stepping_down(n->replica));
         }
