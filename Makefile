@@ -106,7 +106,7 @@ systemd: all
 	@tools/deps.sh cluster test
 	@tools/run_tests.py --build $(BUILD) --only systemd
 
-## containers     run the images under a real kubelet and containerd (needs root, Go and micromamba; about 10 minutes)
+## containers     run the images and the Helm chart under a real kubelet (needs root, Go and micromamba; about 25 minutes)
 .PHONY: containers
 containers: image
 	@tools/deps.sh containers

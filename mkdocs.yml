@@ -107,6 +107,7 @@ nav:
       - how-to/replace-etcd-image.md
       - how-to/kubeadm.md
       - how-to/containers.md
+      - how-to/helm.md
       - how-to/hardware-and-tuning.md
       - how-to/proxy.md
       - how-to/discovery.md

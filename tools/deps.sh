@@ -26,12 +26,12 @@ packages() {
     chaos) echo "gcc libc6-dev iproute2 nftables e2fsprogs mount util-linux" ;;
     cluster) echo "python3 openssl" ;;
     # Never add etcd-server or prometheus: installing them starts a service. The tests use tools/unpack_deb.sh.
-    test) echo "python3 python3-pytest python3-websocket curl openssl iproute2 util-linux mount procps" ;;
+    test) echo "python3 python3-pytest python3-websocket ca-certificates curl openssl iproute2 util-linux mount procps" ;;
     test-rest) echo "$(packages test) $(packages chaos) $(packages check) $(packages fuzz) $(packages docs) git xz-utils zstd chromium nghttp2-client valgrind" ;;
     nightly) echo "$(packages test-rest) $(packages dist) $(packages containers) systemd" ;;
     push) echo "python3 skopeo" ;;
     # The tests unpack containerd, runc and docker-registry, so that no service starts.
-    containers) echo "$(packages test) $(packages push) libseccomp2" ;;
+    containers) echo "$(packages test) $(packages push) libseccomp2 nftables" ;;
     check) echo "python3 clang clang-format clang-tidy" ;;
     bench) echo "nghttp2-client valgrind" ;;
     # The libFuzzer runtime must match the version that the clang package installs, which may not be the newest.
@@ -42,7 +42,7 @@ packages() {
             "libssl-dev:arm64 libprotobuf-c-dev:arm64 libyaml-dev:arm64 libcrypt-dev:arm64 zlib1g-dev:arm64" \
             "libzstd-dev:arm64 $(packages build | grep -o 'lib[a-z-]*http[a-z-]*parser-dev\|libllhttp-dev'):arm64"
         ;;
-    dist) echo cmake ;; # builds wslay
+    dist) echo cmake ca-certificates ;; # cmake builds wslay; the image has the public CAs
     deb) echo "dpkg-dev debhelper" ;;
     cov) echo gcovr ;;
     docs) echo "python3 python3-venv" ;;

@@ -9,7 +9,7 @@ For each architecture in DIR, it writes these files:
     etcd-3.X-cairn-VERSION-linux-ARCH.oci.tar   a replacement for the image of etcd 3.X, one per compatibility version
 
 It also updates DIR/SHA256SUMS. Every image has the licenses and the SBOM in /usr/share/doc/cairn.
-`docker load`, `podman load` and `ctr images import` accept them. The same programs always give the same bytes.
+`docker load`, `podman load` and `ctr images import` accept them. The same inputs always give the same bytes.
 """
 import datetime
 import gzip
@@ -32,6 +32,7 @@ ARGS = ['--data-dir=/var/lib/cairn', '--listen-client-urls=http://0.0.0.0:2379',
 HUGE_PAGES = 'GLIBC_TUNABLES=glibc.malloc.hugetlb=1'
 PORTS = {'2379/tcp': {}, '2380/tcp': {}}
 DOCUMENTS = 'usr/share/doc/cairn'
+PUBLIC_CAS = pathlib.Path('/usr/share/ca-certificates/mozilla')
 # The marker in src/store/schema/compat_pin.c.
 PIN_PREFIX = b'cairn-built-in-pin='
 PIN_MARKER = PIN_PREFIX + b'---\0'
@@ -103,6 +104,18 @@ def add_licenses(t, tree):
             t.add(name, path.read_bytes())
 
 
+def add_public_cas(t):
+    """Adds Mozilla's CAs, for a backup to S3. The bundle in /etc/ssl is not used, because it may have local CAs."""
+    certificates = sorted(PUBLIC_CAS.glob('*.crt'))
+    if not certificates:
+        sys.exit(f'image.py: {PUBLIC_CAS} has no certificates: install the package ca-certificates')
+    for directory in ['etc/ssl', 'etc/ssl/certs', 'usr/share/doc/ca-certificates', 'usr/share/common-licenses']:
+        t.add(directory, mode=0o755, kind=tarfile.DIRTYPE)
+    t.add('etc/ssl/certs/ca-certificates.crt', b''.join(path.read_bytes().rstrip() + b'\n' for path in certificates))
+    for name in ['usr/share/doc/ca-certificates/copyright', 'usr/share/common-licenses/MPL-2.0']:
+        t.add(name, pathlib.Path('/', name).read_bytes())
+
+
 def cairn_layer(tree):
     t = Tar()
     for directory in ['etc', 'usr', 'usr/bin', 'var', 'var/lib']:
@@ -115,6 +128,7 @@ def cairn_layer(tree):
         t.add(f'usr/bin/{program}', (tree / program).read_bytes(), mode=0o755)
         t.add(f'usr/bin/{name}', kind=tarfile.SYMTYPE, target=program, mode=0o777)
     add_licenses(t, tree)
+    add_public_cas(t)
     return t.close()
 
 

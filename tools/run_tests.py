@@ -291,7 +291,7 @@ SUITES = {
     'analyze': ("clang-tidy's static analyzer", lambda r: r.make('analyze')),
     'package': ('Debian packages, static programs, container image',
                 lambda r: r.pytest(['test/package'], timeout_s=NIGHTLY_HANG_S)),
-    'containers': ('the images under a kubelet and containerd: kubeadm, Talos, RKE2, the etcd operator, Compose',
+    'containers': ('the images under a kubelet and containerd: kubeadm, Talos, RKE2, the etcd operator, Compose, Helm',
                    lambda r: r.pytest(['test/containers'], timeout_s=NIGHTLY_HANG_S)),
     'systemd': ('the how-to pages on machines booted with systemd', systemd),
     **{target: (f'make {target}', functools.partial(Runner.make, target=target))

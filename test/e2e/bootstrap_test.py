@@ -58,6 +58,27 @@ def test_concurrent_commands_create_one_cluster(t):
     assert cluster_id(c) != first and c.ctl('get', 'a')[0] == ''
 
 
+def test_member_check(t):
+    c = start_all(JoinCluster(t))
+    first, *others = c.members
+    assert_all_wait(c, 'run `cairnctl bootstrap`')
+
+    def check(members, *flags, at=(first, others[0])):
+        out, err, rc = c.ctl('member', 'check', c.join_list(members), *flags, members=at, ok=False)
+        return rc, out + err
+    rc, text = check([first], at=[first])
+    assert rc == 1 and 'cannot be checked' in text, text
+    assert check([first], '--allow-unreachable', at=[first])[0] == 0
+    c.ctl('bootstrap')
+    assert check(c.members) == (0, 'The list has every member of the cluster.\n')
+    assert check(others)[0] == 128
+
+    for m in others:  # it needs no quorum
+        m.kill()
+    rc, text = check([first], '--allow-unreachable')
+    assert rc == 1 and sorted(re.findall(r'cairnctl member remove (\w+)', text)) == ['m2', 'm3'], text
+
+
 @pytest.mark.parametrize('pin', [None, '3.5'])
 def test_single_member_without_tls(t, pin):
     s = t.server(name='m1', args=[f'--compatibility-version={pin}'] if pin else [])

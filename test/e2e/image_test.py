@@ -21,6 +21,7 @@ def test_images_have_pins_licenses_and_checksums(t):
         assert len(programs) == 3 and all(data.endswith(f'={minor or "---"}\0'.encode()) for data in programs)
         for name in ('LICENSE', 'sbom.cdx.json', 'licenses/zlib/copyright'):
             assert files[f'usr/share/doc/cairn/{name}'] == (tree / name).read_bytes()
+    assert image_files(image.archive_path(t.dir, 'arm64'))['etc/ssl/certs/ca-certificates.crt'].count(b'BEGIN CERTIFICATE') > 50
     verified = t.run(['sha256sum', '-c', 'SHA256SUMS'])[0].splitlines()
     assert len(verified) == 10 and set(verified) == {f'{path.name}: OK' for path in t.dir.glob('*.tar*')}
 
@@ -34,6 +35,10 @@ def test_incomplete_input_gives_no_image(t, name, content, message):
     (placeholder_tree(t.dir, 'amd64') / name).write_bytes(content)
     _, log, rc = t.run([ROOT / 'tools/image.py', t.dir], ok=False)
     assert rc != 0 and message in log and not list(t.dir.glob('*.oci.tar')), log
+
+
+def test_the_chart_selects_the_image_of_this_version(t):
+    assert f'appVersion: {image.cairn_version()}\n' in (ROOT / 'contrib/helm/cairn/Chart.yaml').read_text()
 
 
 def test_referenced_license_texts_are_required(t):

@@ -1,6 +1,7 @@
 """Simulated machines (machines.py) with a real containerd, runc and kubelet, and the images that they run.
 
 The kubelet runs without an API server and starts static pods. There is no CNI, so pods use the machine's network.
+kube_cluster.py builds a whole cluster on such a node.
 """
 import contextlib
 import ctypes
@@ -31,6 +32,7 @@ CONTAINERD_CONFIG = f'''version = 2
 sandbox_image = "{PAUSE_IMAGE}"
 restrict_oom_score_adj = true
 disable_apparmor = true
+cni.bin_dir = "/usr/local/lib/cni"
 '''
 KUBELET_CONFIG = {
     'apiVersion': 'kubelet.config.k8s.io/v1beta1', 'kind': 'KubeletConfiguration',

@@ -81,12 +81,12 @@ class TinyS3(http.server.ThreadingHTTPServer):
     `certs` is a directory from tools/certs.sh and enables HTTPS.
     """
 
-    def __init__(self, t, certs=None):
-        super().__init__(('127.0.0.1', free_port()), Handler)
+    def __init__(self, t, certs=None, host='127.0.0.1'):
+        super().__init__((host, free_port()), Handler)
         self.objects, self.requests = {}, []
         self.reject = lambda handler, body: None
         self.page_size, self.ignored_parameters, self.edit_listing = 1000, (), lambda xml: xml
-        self.endpoint = f'http{"s" if certs else ""}://127.0.0.1:{self.server_port}'
+        self.endpoint = f'http{"s" if certs else ""}://{host}:{self.server_port}'
         self.url = f's3://backups/prod?endpoint={self.endpoint}'
         if certs:
             tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

@@ -288,7 +288,7 @@ static int on_message(struct core *c, const struct raft_message *m)
         return 0;
     }
     core_priorities_message(c, m);
-    if (m->type == RAFT_MSG_PROP && c->proposals.forwarded_count > 0) {
+    if (m->type == RAFT_MSG_PROP && core_has_forwarded(c)) {
         core_propose_flush(c); /* those that waited for a failed transfer come first */
     }
     int err = replica_message(c->replica, m);

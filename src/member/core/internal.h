@@ -423,6 +423,8 @@ void core_propose_internal(struct core *c, uint32_t which, struct slice body,
 /* Queues a peer's proposals that Raft cannot accept now. Returns false if the limit is reached or
  * the member is stopping. */
 bool core_propose_forwarded(struct core *c, const struct raft_message *m);
+/* Returns true if peers' proposals are queued. */
+bool core_has_forwarded(const struct core *c);
 /* Passes queued proposals to Raft, up to the backpressure limit, if a leader is reachable.
  * Invalidates Raft's last Ready. */
 void core_propose_flush(struct core *c);

@@ -212,6 +212,11 @@ bool core_propose_forwarded(struct core *c, const struct raft_message *m)
     return true;
 }
 
+bool core_has_forwarded(const struct core *c)
+{
+    return c->proposals.forwarded_count > 0;
+}
+
 static void forwarded_free(struct core *c, struct core_request *r)
 {
     ensure(c->proposals.forwarded_count > 0);

@@ -90,6 +90,11 @@ static const struct cli_flag member_replace_flags[] = {
     FLAGS_END,
 };
 
+static const struct cli_flag member_check_flags[] = {
+    {"allow-unreachable", 0, CLI_BOOL, NULL, "also succeed if no member responds"},
+    FLAGS_END,
+};
+
 static const struct cli_flag member_list_flags[] = {
     {"consistency", 0, CLI_STRING, "l",
      "l for linearizable, s for serializable (needs no quorum, may be stale)", .choices = "l s"},
@@ -267,6 +272,14 @@ static const struct cli_cmd member_cmds[] = {
          "  @ member add m4 --learner --peer-urls=https://10.0.0.4:2380",
      .flags = member_add_flags,
      CALL(member_add)},
+    {.use = "check <list> [options]",
+     .brief = "Check that a new --join list omits no member",
+     .detail = "Fails if the cluster has a member whose peer address is not in the list. Run it "
+               "before\nyou shut machines down for good. It changes nothing and needs no quorum.",
+     .example = "  @ member check m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3",
+     .flags = member_check_flags,
+     .run = ctl_run_member_check,
+     .is_cairn_only = true},
     {.use = "remove <memberID>",
      .brief = "Remove a member from the cluster",
      .example = "  # Identify the member by name or by ID\n"

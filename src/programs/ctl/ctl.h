@@ -204,6 +204,8 @@ int ctl_run_check_datascale(struct cli_ctx *ctx);
 int ctl_run_auth_enable(struct cli_ctx *ctx);
 /* Runs `upgrade finish`. */
 int ctl_run_upgrade_finish(struct cli_ctx *ctx);
+/* Runs `member check`. */
+int ctl_run_member_check(struct cli_ctx *ctx);
 /* Runs `member replace`. */
 int ctl_run_member_replace(struct cli_ctx *ctx);
 /* Runs `quota`. */

@@ -1,0 +1,7 @@
+apiVersion: v2
+name: cairn
+description: A Cairn cluster, a drop-in replacement for etcd, whose members replace themselves
+type: application
+version: 0.3.0
+appVersion: 0.3.0
+kubeVersion: ">=1.25.0-0"

@@ -1,0 +1,169 @@
+{{- $name := include "cairn.name" . }}
+{{- $scheme := include "cairn.scheme" . }}
+{{- $mode := .Values.tls.mode }}
+
+{{- /* The members know each other by these, and a rolling update cannot change them. */}}
+{{- $identity := printf "tls.mode=%s clusterDomain=%s" $mode .Values.clusterDomain }}
+{{- $installed := dig "metadata" "annotations" "cairn/identity" $identity (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
+{{- if ne $installed $identity }}
+{{- fail (printf "The cluster was installed with %s, and the members would lose contact if that changed. Keep those values, or migrate to a new release." $installed) }}
+{{- end }}
+{{- if .Release.IsInstall }}
+{{- range $claim, $number := include "cairn.claims" . | fromJson }}
+{{- if ge (int $number) (int $.Values.replicas) }}
+{{- fail (printf "The volume claim %s belongs to a larger cluster. Install with the earlier value of replicas, or delete the claim if its member was removed." $claim) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- $env := dict "CAIRN_JOIN" (include "cairn.join" .) "ETCD_DATA_DIR" (printf "/var/lib/cairn/%s" .Values.storage.directory) }}
+{{- $_ := set $env "ETCD_LISTEN_METRICS_URLS" "http://0.0.0.0:2381" }}
+{{- if eq $mode "none" }}
+{{- $_ = set $env "CAIRN_PEER_ALLOW_INSECURE_EXTENSIONS" "true" }}
+{{- else }}
+{{- /* A restarted pod has a new address before DNS shows it. */}}
+{{- $_ = set $env "ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION" "true" }}
+{{- end }}
+{{- if eq $mode "pki" }}
+{{- $_ = merge $env (dict "CAIRN_PKI_DIR" "/etc/cairn/tls" "CAIRN_PKI_EXTRA_HOSTS" (include "cairn.extraHosts" .)) }}
+{{- else if eq $mode "cert-manager" }}
+{{- range list "ETCD_" "ETCD_PEER_" }}
+{{- $_ = set $env (print . "CERT_FILE") "/etc/cairn/tls/tls.crt" }}
+{{- $_ = set $env (print . "KEY_FILE") "/etc/cairn/tls/tls.key" }}
+{{- $_ = set $env (print . "TRUSTED_CA_FILE") "/etc/cairn/tls/ca.crt" }}
+{{- $_ = set $env (print . "CLIENT_CERT_AUTH") "true" }}
+{{- end }}
+{{- $_ = set $env "ETCD_PEER_CERT_ALLOWED_CN" "cairn:member" }}
+{{- end }}
+{{- with .Values.backup.to }}
+{{- $_ = merge $env (dict "CAIRN_BACKUP_TO" . "CAIRN_RESTORE" $.Values.backup.restore) }}
+{{- end }}
+{{- range $key, $value := .Values.settings }}
+{{- if hasKey $env $key }}
+{{- fail (printf "The chart sets %s itself. Remove it from settings." $key) }}
+{{- end }}
+{{- $_ = set $env $key $value }}
+{{- end }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "cairn.labels" . | nindent 4 }}
+  annotations:
+    cairn/identity: {{ $identity | quote }}
+spec:
+  replicas: {{ int .Values.replicas }}
+  serviceName: {{ $name }}-headless
+  podManagementPolicy: Parallel {{- /* no member is ready before a majority runs */}}
+  minReadySeconds: 5
+  selector:
+    matchLabels: {{- include "cairn.selector" . | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- merge (include "cairn.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      annotations: {{ toJson .Values.podAnnotations }}
+    spec:
+      {{- include "cairn.pod" . | nindent 6 }}
+      serviceAccountName: {{ $name }}
+      affinity:
+        podAntiAffinity:
+          {{- $members := dict "matchLabels" (include "cairn.selector" . | fromYaml) }}
+          {{- $node := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members }}
+          {{- $zone := dict "topologyKey" "topology.kubernetes.io/zone" "labelSelector" $members }}
+          {{- if eq .Values.antiAffinity "required" }}
+          requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $node }}]
+          {{- end }}
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - {weight: 100, podAffinityTerm: {{ toJson $node }}}
+            - {weight: 50, podAffinityTerm: {{ toJson $zone }}}
+      containers:
+        - name: cairn
+          {{- include "cairn.container" . | nindent 10 }}
+          args: [--name=$(POD_NAME)]
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef: {fieldPath: metadata.name}
+            {{- range $key, $value := $env }}
+            - name: {{ $key | quote }}
+              value: {{ ternary $value (toJson $value) (kindIs "string" $value) | quote }}
+            {{- end }}
+            {{- /* These make `kubectl exec POD -- cairnctl` work. */}}
+            - {name: ETCDCTL_ENDPOINTS, value: "{{ $scheme }}://127.0.0.1:2379"}
+            {{- include "cairn.adminEnv" . | nindent 12 }}
+          {{- with compact (list .Values.backup.credentialsSecret .Values.settingsSecret) }}
+          envFrom:
+            {{- range . }}
+            - secretRef: {name: {{ . | quote }}}
+            {{- end }}
+          {{- end }}
+          ports:
+            - {name: client, containerPort: 2379}
+            - {name: peer, containerPort: 2380}
+            - {name: metrics, containerPort: 2381}
+          startupProbe: {{- /* an hour, because opening a large database must not be interrupted again and again */}}
+            httpGet: {path: /livez, port: metrics}
+            periodSeconds: 2
+            failureThreshold: 1800
+          livenessProbe:
+            httpGet: {path: /livez, port: metrics}
+            timeoutSeconds: 10
+            failureThreshold: 8
+          readinessProbe:
+            httpGet: {path: /readyz, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 5
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/cairn}
+            {{- if ne $mode "none" }}
+            - {name: tls, mountPath: /etc/cairn/tls, readOnly: true}
+            - {name: admin, mountPath: /etc/cairn/admin, readOnly: true}
+            {{- end }}
+            {{- range $i, $secret := .Values.mountSecrets }}
+            - {name: secret-{{ $i }}, mountPath: /etc/cairn/secrets/{{ $secret }}, readOnly: true}
+            {{- end }}
+      volumes:
+        {{- if ne $mode "none" }}
+        - name: tls
+          secret:
+            secretName: {{ ternary (include "cairn.pkiSecret" .) (printf "%s-member-tls" $name) (eq $mode "pki") | quote }}
+            defaultMode: 0440
+        {{- include "cairn.adminVolume" . | nindent 8 }}
+        {{- else if not .Values.mountSecrets }} []
+        {{- end }}
+        {{- range $i, $secret := .Values.mountSecrets }}
+        - name: secret-{{ $i }}
+          secret: {secretName: {{ $secret | quote }}, defaultMode: 0440}
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.storage.className }}
+        storageClassName: {{ . | quote }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ .Values.storage.size | quote }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "cairn.labels" . | nindent 4 }}
+  annotations: {{ toJson .Values.serviceAccountAnnotations }}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+  namespace: {{ .Release.Namespace | quote }}
+  labels: {{- include "cairn.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "cairn.selector" . | nindent 6 }}

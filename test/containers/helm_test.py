@@ -1,0 +1,266 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests the Helm chart by running the commands of docs/how-to/helm.md in a Kubernetes cluster with one node.
+
+These do not run: cert-manager (the test issues its Certificates), the Prometheus Operator (promtool evaluates the rules),
+Bitnami's chart (a real etcd stands in), a real S3, and a network plugin that enforces NetworkPolicies.
+"""
+import json
+import re
+
+import pytest
+
+import operations
+from cairn_test import ROOT
+from kube_cluster import ADDRESS, KubeCluster, helm_programs
+from tiny_s3 import KEYS, TinyS3
+
+CHART = ROOT / 'contrib/helm/cairn'
+UPGRADE = 'helm upgrade cairn contrib/helm/cairn -f values.yaml'
+MEMBER_PODS = '-l app.kubernetes.io/component=member'
+PKI_CLIENT = '--endpoints=https://cairn.default.svc:2379 --cacert=pki/member/ca.crt --cert=pki/admin.pem --key=pki/admin.pem'
+LOAD = '''touch acknowledged failed; rm -f stop
+setsid bash -c 'for i in {1..100000}; do
+  [ ! -e stop ] || break
+  key=load/$(date +%%s%%N)
+  if cairnctl %s put $key v; then echo $key >> acknowledged; else echo $key >> failed; fi
+  sleep 0.05
+done; rm stop' > load.log 2>&1 &'''
+
+
+def blocks(heading):
+    return [b.text for b in operations.read('how-to/helm.md') if b.section == heading]
+
+
+class Release:
+    """The release `cairn`, and a client that writes through its Service."""
+
+    def __init__(self, t, client=PKI_CLIENT, **values):
+        self.k, self.client, self.values = KubeCluster(t), client, {}
+        self.node = self.k.node
+        self.set(antiAffinity='preferred', resources={'requests': {'memory': '64Mi'}}, **values)
+
+    def sh(self, text, ok=True):
+        out, err, rc = self.node.sh(text, ok=False)
+        assert (rc == 0) == ok, f'{text}\n{out}{err}\n{self.state()}'
+        return out + err
+
+    def state(self):
+        return self.node.sh('kubectl get pods,pvc; kubectl get events | tail; tail -n 8 /var/log/pods/*/*/*.log | cut -c 1-600', ok=False)[0]
+
+    def set(self, **values):
+        self.values |= values
+        self.node.write('/srv/values.yaml', json.dumps(self.values))
+
+    def add_backup(self):
+        with self.k.inside():
+            s3 = TinyS3(self.k.t, host=ADDRESS)
+        self.sh('kubectl create secret generic s3 ' + ' '.join(f'--from-literal={k}={v}' for k, v in KEYS.items()))
+        self.set(backup={'to': s3.url, 'credentialsSecret': 's3'}, settings={'CAIRN_BACKUP_INTERVAL': '1s'})
+
+    def members(self):
+        """Returns {name: ID} of the voters, or {} if the cluster does not respond."""
+        out, _, rc = self.node.sh(f'cairnctl {self.client} member list -w json', ok=False)
+        return {m.get('name'): m['ID'] for m in json.loads(out)['members'] if not m.get('isLearner')} if rc == 0 else {}
+
+    def wait_healthy(self, size):
+        self.node.until(f'{size} voters', lambda: len(self.members()) == size)
+        self.node.wait_for(f'kubectl rollout status statefulset/cairn --timeout=5s && cairnctl {self.client} endpoint health --cluster')
+
+    def lines(self, name):
+        return (self.k.site.shared / name).read_text().split()
+
+    def start_load(self):
+        self.sh(LOAD % self.client)
+
+    def stop_load(self):
+        self.sh('touch stop')
+        self.node.wait_for('[ ! -e stop ]')
+
+    def check(self, step, size, has_load=True):
+        """Checks that every member has every acknowledged write."""
+        self.wait_healthy(size)
+        goal = len(self.lines('acknowledged')) + 20 * has_load
+        self.node.until('writes succeed', lambda: len(self.lines('acknowledged')) >= goal)
+        acknowledged = set(self.lines('acknowledged'))
+        assert acknowledged and sorted(self.members()) == [f'cairn-{i}' for i in range(size)]
+        for i in range(size):
+            assert not acknowledged - set(self.sh(f'kubectl exec cairn-{i} -- cairnctl get load/ --prefix --keys-only').split())
+        print(f'{step}: {size} members, each with all {len(acknowledged)} acknowledged writes; {len(self.lines("failed"))} failed so far', flush=True)
+
+    def lose_volumes(self, *numbers):
+        claims, pods = (' '.join(f'{prefix}cairn-{i}' for i in numbers) for prefix in ('data-', ''))
+        self.sh(f'kubectl delete pvc {claims} --wait=false; kubectl delete pod {pods}')
+
+    def wait_for_log(self, pod, text):
+        self.node.wait_for(f'grep -q "{text}" <(kubectl logs {pod})')
+
+
+def template(t, *args, release='db', ok=True):
+    out, err, rc = t.run([helm_programs(t) / 'helm', 'template', release, CHART, *args], ok=False)
+    assert (rc == 0) == ok, err
+    return out if ok else err
+
+
+@pytest.mark.parametrize('values', ['tls.mode=pki', 'tls.mode=none', 'tls.mode=cert-manager,tls.issuer.name=ca'])
+def test_lint(t, values):
+    print(t.run([helm_programs(t) / 'helm', 'lint', '--strict', CHART, '--set', values])[0])
+
+
+def test_invalid_values_are_rejected(t):
+    for values, error in [('replicas=4', 'replicas'), ('replicas=0', 'replicas'), ('replicaCount=3', 'replicaCount'),
+                          ('tls.mode=off', 'mode'), ('tls.mode=cert-manager', 'Set tls.issuer.name'),
+                          ('storage.directory=../x', 'directory'), ('settings.CAIRN_JOIN=a', 'sets CAIRN_JOIN itself')]:
+        assert error in template(t, '--set', values, ok=False)
+    for name in ('1db', 'my.db', 'x' * 47):
+        assert 'Choose a release name' in template(t, release=name, ok=False)
+
+
+def test_alerts_cover_one_release_and_its_missing_pods(t):
+    text = template(t, '--api-versions=monitoring.coreos.com/v1', '--show-only=templates/monitoring.yaml')
+    (t.dir / 'rules.yml').write_text(re.search(r'^  groups:\n(  .*\n)+', text, re.M)[0])
+    own, other = 'job="cairn/default/db-cairn"', 'job="cairn/other/db-cairn"'
+    series = {f'up{{{own},instance="0"}}': 1, f'etcd_server_has_leader{{{own}}}': 0, f'cairn_disk_stalled_seconds{{{other}}}': 9,
+              f'up{{{other},instance="0"}}': 1, f'up{{{other},instance="1"}}': 1}
+    firing = [{'labels': f'{{alertname="{name}",{own}}}', 'value': 1} for name in ('etcdMembersDown', 'etcdInsufficientMembers', 'etcdNoLeader')]
+    (t.dir / 'test.yml').write_text(json.dumps({'rule_files': ['rules.yml'], 'tests': [{
+        'interval': '1m', 'input_series': [{'series': name, 'values': f'{value}+0x20'} for name, value in series.items()],
+        'promql_expr_test': [{'expr': 'count by (alertname, job) (ALERTS{alertstate="firing"})', 'eval_time': '15m', 'exp_samples': firing}]}]}))
+    t.run([t.bin('debian-promtool'), 'test', 'rules', t.dir / 'test.yml'])
+
+
+def test_install_replace_restart_and_scale(t):
+    r = Release(t)
+    for kind in ('ServiceMonitor', 'PrometheusRule'):
+        r.k.define_resource('monitoring.coreos.com', kind)
+    r.add_backup()
+    r.sh('\n'.join(blocks('Install')))
+    r.sh('kubectl get servicemonitor/cairn prometheusrule/cairn pdb/cairn')
+    r.start_load()
+    r.check('bootstrap', 3)
+
+    before = r.members()
+    r.sh(*blocks('Replace a volume'))
+    r.node.until('cairn-1 has a new ID', lambda: r.members().get('cairn-1') not in (None, before['cairn-1']))
+    r.check('deleted volume', 3)
+
+    before, pods = r.members(), {p['metadata']['uid'] for p in r.k.get(f'pods {MEMBER_PODS}')['items']}
+    r.set(podAnnotations={'restart': '1'})
+    r.sh(*blocks('Change settings or the version'))
+    r.check('rolling restart', 3)
+    assert r.members() == before and not pods & {p['metadata']['uid'] for p in r.k.get(f'pods {MEMBER_PODS}')['items']}
+
+    r.set(replicas=5)
+    r.sh(f'{UPGRADE} --wait')
+    r.check('scaled up', 5)
+
+    r.set(replicas=3)
+    for command, job in [(UPGRADE, 'upgrade'), ('helm rollback cairn 1', 'rollback')]:
+        r.sh(command, ok=False)
+        assert 'cairnctl member remove cairn-4' in r.sh(f'kubectl logs job/cairn-{job}')
+        assert r.k.get('statefulset cairn')['spec']['replicas'] == 5
+    r.sh(*blocks('After a refused rollback'))
+    assert 'lose contact' in r.sh(f'{UPGRADE} --set tls.mode=none', ok=False)
+    r.sh('\n'.join(blocks('Scale down')))
+    r.check('scaled down', 3)
+    r.stop_load()
+    print(r.sh('kubectl exec cairn-0 -- cairnctl doctor'))
+
+
+def test_disasters(t):
+    r = Release(t)
+    r.add_backup()
+    r.sh('\n'.join(blocks('Install')))
+    r.start_load()
+    r.check('bootstrap', 3)
+    r.stop_load()
+
+    r.sh('kubectl exec cairn-0 -- cairnctl backup wait; helm uninstall cairn --wait')
+    assert 'belongs to a larger cluster' in r.sh('helm install cairn contrib/helm/cairn -f values.yaml --set replicas=1', ok=False)
+    r.sh('kubectl delete pvc --all')
+    r.sh(blocks('Install')[1])
+    r.check('new installation from the backup', 3, has_load=False)
+
+    r.lose_volumes(1, 2)
+    r.wait_for_log('cairn-1', 'the cluster has no leader')
+    empty, restore = blocks('Recover')
+    r.sh(empty)
+    r.wait_for_log('cairn-0', 'no member responds')
+    # No member responds. A rollback could create an empty cluster, and a single pod could restore the backup.
+    r.sh('helm rollback cairn 1', ok=False)
+    r.sh(*blocks('After a refused rollback'))
+    r.sh(f'{UPGRADE} --set replicas=1', ok=False)
+    for job in ('rollback', 'upgrade'):
+        assert 'cannot be checked' in r.sh(f'kubectl logs job/cairn-{job}')
+    r.sh(restore)
+    r.wait_healthy(3)
+    r.set(storage={'directory': 'recovered'})
+    r.sh(f'{UPGRADE} --wait')
+    r.start_load()
+    r.check('recovered from one volume', 3)
+    r.stop_load()
+
+    r.sh('kubectl exec cairn-0 -- cairnctl backup wait')
+    before = r.members()
+    r.lose_volumes(0, 1, 2)
+    r.node.until('a new cluster', lambda: (found := r.members()) and not set(found.values()) & set(before.values()))
+    r.check('all volumes lost', 3, has_load=False)
+
+
+def issue_certificates(r):
+    """Does the work of cert-manager with a CA issuer."""
+    new_key = 'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
+    r.sh(f'{new_key} -subj /CN=ca -keyout ca.key -out ca.crt')
+    for spec in (item['spec'] for item in r.k.get('certificates')['items']):
+        name = spec['secretName']
+        hosts = ','.join([f'DNS:{host}' for host in spec.get('dnsNames', [])] + [f'IP:{ip}' for ip in spec.get('ipAddresses', [])])
+        usages = ','.join(usage.replace(' auth', 'Auth') for usage in spec['usages'] if usage.endswith(' auth'))
+        r.sh(f'''{new_key} -CA ca.crt -CAkey ca.key -subj /CN={spec["commonName"]} -keyout {name}.key -out {name}.crt \\
+  -addext basicConstraints=CA:FALSE -addext extendedKeyUsage={usages} {f"-addext 'subjectAltName={hosts}'" if hosts else ""}
+kubectl create secret generic {name} --from-file=ca.crt --from-file=tls.crt={name}.crt --from-file=tls.key={name}.key''')
+
+
+def test_cert_manager_and_reinstallation(t):
+    r = Release(t, '--endpoints=https://cairn:2379 --cacert=ca.crt --cert=cairn-admin-tls.crt --key=cairn-admin-tls.key',
+                tls={'mode': 'cert-manager', 'issuer': {'name': 'ca'}, 'extraHosts': ['db.example.com', '192.0.2.1']})
+    r.k.define_resource('cert-manager.io', 'Certificate')
+    install = 'helm install cairn contrib/helm/cairn -f values.yaml'
+    r.sh(install)
+    issue_certificates(r)
+    r.wait_healthy(3)
+    r.start_load()
+    r.lose_volumes(2)
+    r.check('cert-manager, deleted volume', 3)
+    r.stop_load()
+
+    r.sh('helm uninstall cairn --wait')
+    assert 'creates no new cluster' in r.sh(f'{install} --wait') and not r.k.get('jobs')['items']
+    r.check('reinstalled', 3, has_load=False)
+
+
+def test_required_anti_affinity_puts_one_member_on_a_node(t):
+    r = Release(t, tls={'mode': 'none'})
+    r.sh('helm install cairn contrib/helm/cairn')
+
+    def reasons():
+        return [c.get('message', '') for p in r.k.get(f'pods {MEMBER_PODS}')['items'] for c in p['status'].get('conditions', [])]
+    r.node.until('two pods are pending', lambda: sum('anti-affinity' in text for text in reasons()) == 2)
+
+
+def test_move_from_etcd_with_a_password(t):
+    r = Release(t, '--endpoints=http://cairn:2379 --user=root:secret', tls={'mode': 'none'}, rootPasswordSecret='cairn-root')
+    r.sh(f'''setsid {t.reference("3.5")["etcd"]} --listen-client-urls=http://{ADDRESS}:2379 --advertise-client-urls=http://etcd:2379 > etcd.log 2>&1 &
+kubectl create secret generic etcd --from-literal=etcd-root-password=secret''')
+    r.k.apply({'apiVersion': 'v1', 'kind': 'Service', 'metadata': {'name': 'etcd'}, 'spec': {'ports': [{'port': 2379}]}},
+              {'apiVersion': 'v1', 'kind': 'Endpoints', 'metadata': {'name': 'etcd'},
+               'subsets': [{'addresses': [{'ip': ADDRESS}], 'ports': [{'port': 2379}]}]})
+    old = 'cairnctl --endpoints=http://etcd:2379'
+    r.node.wait_for(f'{old} put load/old v')
+    r.sh(f'echo load/old > acknowledged; {old} user add root:secret; {old} user grant-role root root; {old} auth enable')
+    for block in blocks("Move from Bitnami's chart"):
+        r.sh(block)
+    r.start_load()
+    r.check('moved from etcd 3.5', 3)
+    r.stop_load()
+    r.sh('cairnctl --endpoints=http://cairn:2379 get load/old', ok=False)
+    r.sh(f'{UPGRADE} --set replicas=1', ok=False)
+    assert 'member remove cairn-2' in r.sh('kubectl logs job/cairn-upgrade')
