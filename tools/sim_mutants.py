@@ -395,9 +395,8 @@ MUTANTS = [
        'if (e.type == WIRE_EVENT_DELETE && !event_fits(&e, &before, s->txn_main)) {')]),
     ('standby-accepts-writes', "the standby accepts a client's transaction", 'S4',
      [('src/member/core/request.c', 'return is_maintenance || which', 'return is_maintenance || which == WIRE_INTERNAL_TXN || which')]),
-    ('standby-stays-a-standby', 'a start forgets a switch that was interrupted after the old directory was moved', 'S6',
-     [('src/programs/standby/switch.c', 'if (!is_standby && standby_state_exists(b->disk, b->data_dir, DATA_DIR_MEMBER)) {',
-       'if (!is_standby) {')]),
+    ('standby-stays-a-standby', 'a promoted member obeys a leftover --standby-of', 'S6',
+     [('src/programs/standby/standby.c', 'if (standby_state_exists(s->env->disk, s->data_dir, DATA_DIR_PROMOTED)) {', 'if (false) {')]),
     ('standby-without-bump', 'a forced promotion keeps the revision', 'S7',
      [('src/programs/standby/switch.c', '} else if (w->state.start_rev != 0) {', '} else if (w->state.start_rev < 0) {')]),
 ]
