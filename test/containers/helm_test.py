@@ -109,7 +109,8 @@ def test_lint(t, values):
 def test_invalid_values_are_rejected(t):
     for values, error in [('replicas=4', 'replicas'), ('replicas=0', 'replicas'), ('replicaCount=3', 'replicaCount'),
                           ('tls.mode=off', 'mode'), ('tls.mode=cert-manager', 'Set tls.issuer.name'),
-                          ('storage.directory=../x', 'directory'), ('settings.CAIRN_JOIN=a', 'sets CAIRN_JOIN itself')]:
+                          ('storage.generation=null', 'generation'), ('backup.restore=lastest', 'restore'),
+                          ('tls.mode=null', 'mode'), ('settings.CAIRN_JOIN=a', 'sets CAIRN_JOIN itself')]:
         assert error in template(t, '--set', values, ok=False)
     for name in ('1db', 'my.db', 'x' * 47):
         assert 'Choose a release name' in template(t, release=name, ok=False)
@@ -149,6 +150,8 @@ def test_install_replace_restart_and_scale(t):
     r.check('rolling restart', 3)
     assert r.members() == before and not pods & {p['metadata']['uid'] for p in r.k.get(f'pods {MEMBER_PODS}')['items']}
 
+    r.sh(f'kubectl scale statefulset cairn --replicas=2; {UPGRADE} --force-conflicts --wait')
+    r.wait_healthy(3)
     r.set(replicas=5)
     r.sh(f'{UPGRADE} --wait')
     r.check('scaled up', 5)
@@ -164,6 +167,12 @@ def test_install_replace_restart_and_scale(t):
     r.check('scaled down', 3)
     r.stop_load()
     print(r.sh('kubectl exec cairn-0 -- cairnctl doctor'))
+
+
+def assert_no_member_responds(r, command, job):
+    r.sh(command, ok=False)
+    assert 'cannot be checked' in r.sh(f'kubectl logs job/cairn-{job}')
+    r.sh(*blocks('After a refused rollback'))
 
 
 def test_disasters(t):
@@ -183,21 +192,21 @@ def test_disasters(t):
     r.lose_volumes(1, 2)
     r.wait_for_log('cairn-1', 'the cluster has no leader')
     empty, restore = blocks('Recover')
+    r.set(storage={'generation': 2})
     r.sh(empty)
     r.wait_for_log('cairn-0', 'no member responds')
-    # No member responds. A rollback could create an empty cluster, and a single pod could restore the backup.
-    r.sh('helm rollback cairn 1', ok=False)
-    r.sh(*blocks('After a refused rollback'))
-    r.sh(f'{UPGRADE} --set replicas=1', ok=False)
-    for job in ('rollback', 'upgrade'):
-        assert 'cannot be checked' in r.sh(f'kubectl logs job/cairn-{job}')
+    assert_no_member_responds(r, f'{UPGRADE} --set replicas=1', 'upgrade')
+    assert_no_member_responds(r, 'helm rollback cairn 2', 'rollback')
     r.sh(restore)
     r.wait_healthy(3)
-    r.set(storage={'directory': 'recovered'})
     r.sh(f'{UPGRADE} --wait')
     r.start_load()
     r.check('recovered from one volume', 3)
     r.stop_load()
+    assert 'Set storage.generation to 2' in r.sh(f'{UPGRADE} --set storage.generation=1', ok=False)
+    r.sh('helm rollback cairn 1 --timeout=15s', ok=False)
+    assert 'CreateContainerConfigError' in r.sh('kubectl get pods')
+    r.sh(*blocks('After a refused rollback'))
 
     r.sh('kubectl exec cairn-0 -- cairnctl backup wait')
     before = r.members()
@@ -233,8 +242,17 @@ def test_cert_manager_and_reinstallation(t):
     r.stop_load()
 
     r.sh('helm uninstall cairn --wait')
+    assert 'lose contact' in r.sh(f'{install} --set tls.mode=none', ok=False)
     assert 'creates no new cluster' in r.sh(f'{install} --wait') and not r.k.get('jobs')['items']
     r.check('reinstalled', 3, has_load=False)
+
+
+def test_a_subchart_added_by_an_upgrade_bootstraps(t):
+    r = Release(t)
+    r.node.write('/srv/app/Chart.yaml', json.dumps({'apiVersion': 'v2', 'name': 'app', 'version': '1.0.0'}))
+    r.sh('helm install app ./app; mkdir app/charts; cp -rL contrib/helm/cairn app/charts')
+    r.sh('helm upgrade app ./app --wait --set cairn.tls.mode=none,cairn.replicas=1,cairn.settings.CAIRN_COMPATIBILITY_VERSION=3.5')
+    assert '"version":"3.5.' in r.sh('kubectl exec app-cairn-0 -- cairnctl endpoint status -w json')
 
 
 def test_required_anti_affinity_puts_one_member_on_a_node(t):
@@ -253,6 +271,7 @@ kubectl create secret generic etcd --from-literal=etcd-root-password=secret''')
     r.k.apply({'apiVersion': 'v1', 'kind': 'Service', 'metadata': {'name': 'etcd'}, 'spec': {'ports': [{'port': 2379}]}},
               {'apiVersion': 'v1', 'kind': 'Endpoints', 'metadata': {'name': 'etcd'},
                'subsets': [{'addresses': [{'ip': ADDRESS}], 'ports': [{'port': 2379}]}]})
+    r.add_backup()
     old = 'cairnctl --endpoints=http://etcd:2379'
     r.node.wait_for(f'{old} put load/old v')
     r.sh(f'echo load/old > acknowledged; {old} user add root:secret; {old} user grant-role root root; {old} auth enable')

@@ -35,7 +35,7 @@ rootPasswordSecret: ""
 storage:
   size: 8Gi
   className: "" # default: the cluster's default class
-  directory: default # the data directory within each volume. Only a recovery changes it.
+  generation: 1 # the members use /var/lib/cairn/GENERATION. A recovery raises it, and it can never be lowered.
 
 backup:
   to: "" # such as s3://bucket/prod?region=eu-central-1

@@ -74,9 +74,15 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- toJson $claims -}}
 {{- end -}}
 
+{{/* Not empty at the first installation, which for a subchart may be an upgrade of its parent. */}}
+{{- define "cairn.isFirst" -}}
+{{- $record := lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-volumes" (include "cairn.name" .)) -}}
+{{- if and (or .Release.IsInstall (not $record)) (not (include "cairn.claims" . | fromJson)) }}true{{ end -}}
+{{- end -}}
+
 {{/* Not empty if this revision has the bootstrap Job. */}}
 {{- define "cairn.bootstraps" -}}
-{{- if and .Values.bootstrap .Release.IsInstall (not (include "cairn.claims" . | fromJson)) }}true{{ end -}}
+{{- if .Values.bootstrap }}{{ include "cairn.isFirst" . }}{{ end -}}
 {{- end -}}
 
 {{/* The fields that the pods of the members and of the Jobs share. */}}

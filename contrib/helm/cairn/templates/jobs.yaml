@@ -17,13 +17,15 @@ spec:
 {{- end }}
 
 {{- /*
-Fails if the new size would leave a member without a pod. It passes if no member responds, so that the cluster can be repaired,
-except for an upgrade that shrinks, and for a rollback that would bring back the bootstrap Job.
+The hooks fail if the new size would leave a member without a pod. An upgrade that does not shrink may go on without a response,
+so that it can repair the cluster. A rollback may not: it can shrink, and it can bring back the bootstrap Job.
+The first installation has nothing to check, and may lack the certificates. Argo CD would run the upgrade hook even then.
 */}}
 {{- $installed := dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
 {{- $all := printf "%s,%s://%s:2379" $endpoints (include "cairn.scheme" .) (include "cairn.serviceHost" .) }}
-{{- range $action := list "upgrade" "rollback" }}
-{{- $mayRepair := ternary (ge (int $.Values.replicas) (int $installed)) (not (include "cairn.bootstraps" $)) (eq $action "upgrade") }}
+{{- $isFirst := and (include "cairn.isFirst" .) (or .Release.IsUpgrade .Values.bootstrap) }}
+{{- range $action := ternary (list "rollback") (list "rollback" "upgrade") (not (empty $isFirst)) }}
+{{- $mayRepair := and (eq $action "upgrade") (ge (int $.Values.replicas) (int $installed)) }}
 ---
 apiVersion: batch/v1
 kind: Job
@@ -40,6 +42,13 @@ spec:
   backoffLimit: 0
   template:
     {{- $allow := printf "--allow-unreachable=%t" $mayRepair }}
-    {{- include "cairn.jobPod" (list $ $all "member" "check" (include "cairn.join" $) $allow) | nindent 4 }}
-      restartPolicy: Never
+    {{- $pod := include "cairn.jobPod" (list $ $all "member" "check" (include "cairn.join" $) $allow) | fromYaml }}
+    {{- $_ := set $pod.spec "restartPolicy" "Never" }}
+    {{- if eq $action "rollback" }}
+    {{- /* A rollback renders nothing again. This key is gone after a recovery, so the pod then cannot start. */}}
+    {{- $key := dict "name" (printf "%s-volumes" $name) "key" (printf "generation-%d" (int $.Values.storage.generation)) }}
+    {{- $container := first $pod.spec.containers }}
+    {{- $_ = set $container "env" (append ($container.env | default list) (dict "name" "GENERATION" "valueFrom" (dict "configMapKeyRef" $key))) }}
+    {{- end }}
+    {{- toYaml $pod | nindent 4 }}
 {{- end }}

@@ -2,21 +2,7 @@
 {{- $scheme := include "cairn.scheme" . }}
 {{- $mode := .Values.tls.mode }}
 
-{{- /* The members know each other by these, and a rolling update cannot change them. */}}
-{{- $identity := printf "tls.mode=%s clusterDomain=%s" $mode .Values.clusterDomain }}
-{{- $installed := dig "metadata" "annotations" "cairn/identity" $identity (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
-{{- if ne $installed $identity }}
-{{- fail (printf "The cluster was installed with %s, and the members would lose contact if that changed. Keep those values, or migrate to a new release." $installed) }}
-{{- end }}
-{{- if .Release.IsInstall }}
-{{- range $claim, $number := include "cairn.claims" . | fromJson }}
-{{- if ge (int $number) (int $.Values.replicas) }}
-{{- fail (printf "The volume claim %s belongs to a larger cluster. Install with the earlier value of replicas, or delete the claim if its member was removed." $claim) }}
-{{- end }}
-{{- end }}
-{{- end }}
-
-{{- $env := dict "CAIRN_JOIN" (include "cairn.join" .) "ETCD_DATA_DIR" (printf "/var/lib/cairn/%s" .Values.storage.directory) }}
+{{- $env := dict "CAIRN_JOIN" (include "cairn.join" .) "ETCD_DATA_DIR" (printf "/var/lib/cairn/%d" (int .Values.storage.generation)) }}
 {{- $_ := set $env "ETCD_LISTEN_METRICS_URLS" "http://0.0.0.0:2381" }}
 {{- if eq $mode "none" }}
 {{- $_ = set $env "CAIRN_PEER_ALLOW_INSECURE_EXTENSIONS" "true" }}
@@ -36,7 +22,10 @@
 {{- $_ = set $env "ETCD_PEER_CERT_ALLOWED_CN" "cairn:member" }}
 {{- end }}
 {{- with .Values.backup.to }}
-{{- $_ = merge $env (dict "CAIRN_BACKUP_TO" . "CAIRN_RESTORE" $.Values.backup.restore) }}
+{{- $_ = set $env "CAIRN_BACKUP_TO" . }}
+{{- if not $.Values.settings.CAIRN_STANDBY_OF }} {{- /* an empty standby copies its source instead */}}
+{{- $_ = set $env "CAIRN_RESTORE" $.Values.backup.restore }}
+{{- end }}
 {{- end }}
 {{- range $key, $value := .Values.settings }}
 {{- if hasKey $env $key }}
@@ -50,8 +39,6 @@ metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "cairn.labels" . | nindent 4 }}
-  annotations:
-    cairn/identity: {{ $identity | quote }}
 spec:
   replicas: {{ int .Values.replicas }}
   serviceName: {{ $name }}-headless
