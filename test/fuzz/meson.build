@@ -1,7 +1,7 @@
 # libFuzzer targets (clang, -Dfuzz=true), one program per file. Run one with `make fuzz T=name SECS=n`.
 if get_option('fuzz')
   fuzz_targets = {
-    'audit_fields': [audit_dep], 'auth_record': [auth_dep], 'auth_token': [auth_dep],
+    'audit_fields': [audit_dep], 'auth_copy': [auth_dep], 'auth_record': [auth_dep], 'auth_token': [auth_dep],
     'backup_cms': [backup_repository_dep, crypto_dep], 'backup_name': [backup_repository_dep], 'backup_object': [backup_repository_dep],
     'backup_origin': [backup_repository_dep], 'backup_seal': [backup_repository_dep], 'backup_status': [backup_uploader_dep],
     'bolt_open': [bolt_dep, sim_dep], 'bolt_page': [bolt_dep],
@@ -27,6 +27,7 @@ if get_option('fuzz')
   }
   # Additional sources from test/lib.
   fuzz_extra = {
+    'auth_copy': files('../lib/fakedb.c'),
     'backup_cms': files('../lib/certs.c', '../lib/memfs.c'),
     'standby': files('../lib/fake_backend.c', '../../src/programs/standby/assemble.c'),
     'tls_feed': files('../lib/certs.c', '../lib/memfs.c'),

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fuzzes the path of a source's watch response: the assembler, the entry and the store. Also
- * fuzzes the entry with the users and roles.
+ * Fuzzes the path of a source's watch response: the assembler, the entry and the store.
  */
-#include "auth/auth.h"
 #include "base/err.h"
 #include "lease/lessor.h"
 #include "lib/fake_backend.h"
@@ -52,11 +50,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                           .arg = store};
     (void)!assembler_add(&a, slice_make(data, size), false);
     (void)entry_apply(store, slice_make(data, size));
-    struct auth_store *auth = auth_store_create(backend, NULL);
-    int err = auth_replace(auth, slice_make(data, size));
-    ensure((err == 0) == (auth_revision(auth) > 0));
-    auth_store_check(auth);
-    auth_store_destroy(auth);
     assembler_deinit(&a);
     mvcc_destroy(store);
     lessor_destroy(lessor);
