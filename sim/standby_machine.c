@@ -189,17 +189,6 @@ static void process_start(struct site *m)
     }
 }
 
-/* Returns true if the startup has just ended. */
-static bool startup_poll(struct site_process *p)
-{
-    if (p->task == NULL || !sim_task_poll(p->task)) {
-        return false;
-    }
-    sim_task_destroy(p->task);
-    p->task = NULL;
-    return true;
-}
-
 static void machine_poll(struct site *m)
 {
     if (m->process == NULL && site_now_ms(m->run) >= m->start_ms) {
@@ -209,7 +198,7 @@ static void machine_poll(struct site *m)
     if (p == NULL) {
         return;
     }
-    if (startup_poll(p) && p->err == 0 && is_alive(p)) {
+    if (sim_task_reap(&p->task) && p->err == 0 && is_alive(p)) {
         member_start(p);
     }
     if (!is_alive(p)) {
@@ -222,7 +211,7 @@ static void machine_poll(struct site *m)
 /* Returns true if the process has ended, and frees it then. */
 static bool retired_poll(struct site_process *p)
 {
-    (void)startup_poll(p);
+    (void)sim_task_reap(&p->task);
     if (p->task != NULL || (p->node != NULL && !p->is_drained)) {
         return false;
     }

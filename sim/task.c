@@ -105,3 +105,13 @@ void sim_task_destroy(struct sim_task *t)
     (void)sem_destroy(&t->simulator_may_run);
     mem_free(t);
 }
+
+bool sim_task_reap(struct sim_task **t)
+{
+    if (*t == NULL || !sim_task_poll(*t)) {
+        return false;
+    }
+    sim_task_destroy(*t);
+    *t = NULL;
+    return true;
+}

@@ -30,4 +30,8 @@ bool sim_task_poll(struct sim_task *t);
 /* Frees a task whose function has returned. */
 void sim_task_destroy(struct sim_task *t);
 
+/* Polls *t unless it is NULL. If its function has returned, frees it, sets *t to NULL and returns
+ * true. */
+bool sim_task_reap(struct sim_task **t);
+
 #endif

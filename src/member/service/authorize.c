@@ -24,7 +24,7 @@ struct parked {
     uint8_t body[];
 };
 
-static void reject(struct service_call *sc, int err)
+void service_call_reject(struct service_call *sc, int err)
 {
     sc->req.err = err;
     sc->req.on_reply(&sc->req);
@@ -89,7 +89,7 @@ static void on_read_index(struct core_request *r)
     if (err == 0) {
         submit(sc, &identity);
     } else {
-        reject(sc, err);
+        service_call_reject(sc, err);
     }
     mem_free(parked);
 }
@@ -120,16 +120,16 @@ void service_call_propose(struct service_call *sc)
     int rejection = sc->proposal.reject_err;
     int err = service_identify(sc->call, &identity);
     if (err != 0) {
-        reject(sc, rejection != 0 ? rejection : err);
+        service_call_reject(sc, rejection != 0 ? rejection : err);
         return;
     }
     err = check_permissions(sc, &identity);
     if (err == 0) {
         submit(sc, &identity);
     } else if (rejection != 0) {
-        reject(sc, rejection); /* as in etcd, validation comes before authorization */
+        service_call_reject(sc, rejection); /* as in etcd, validation comes before authorization */
     } else if (sc->proposal.body.len > sc->service->o.request_bytes_max) {
-        reject(sc, ERR_RPC_REQUEST_TOO_LARGE);
+        service_call_reject(sc, ERR_RPC_REQUEST_TOO_LARGE);
     } else {
         confirm_with_read_index(sc, err);
     }

@@ -141,6 +141,8 @@ void service_call_end(struct service_call *sc);
 /* Keeps the request message alive until the call ends. Use the returned bytes, not `msg`: only
  * slices into them stay valid. */
 struct slice service_call_retain_message(struct service_call *sc, struct slice msg);
+/* Ends the core request with `err` instead of submitting it. Calls its on_reply at once. */
+void service_call_reject(struct service_call *sc, int err);
 /* Submits the core request without checking permissions. */
 void service_call_submit(struct service_call *sc);
 /* Submits a read with the caller's credentials. The core checks the permissions. */

@@ -12,12 +12,6 @@ enum { READS_MAX = 16384 }; /* above it, only clients within their fair share ma
 
 /* ---- linearizable reads ---- */
 
-static void read_fail(struct service_call *sc, int err)
-{
-    sc->req.err = err;
-    sc->req.on_reply(&sc->req);
-}
-
 static void round_start(struct service *s);
 
 static void on_round(void *service, int64_t revision, uint64_t end_ms)
@@ -34,7 +28,7 @@ static void on_round(void *service, int64_t revision, uint64_t end_ms)
         list_remove(n);
         s->standby_reads.count--;
         if (revision == 0) {
-            read_fail(sc, ERR_RPC_STANDBY_READ);
+            service_call_reject(sc, ERR_RPC_STANDBY_READ);
         } else {
             sc->read.is_serializable = true;
             service_call_submit(sc);
@@ -60,7 +54,7 @@ void standby_read_submit(struct service_call *sc)
         err = ERR_RPC_TOO_MANY_REQUESTS;
     }
     if (err != 0) {
-        read_fail(sc, err);
+        service_call_reject(sc, err);
         return;
     }
     list_push_back(&s->standby_reads.waiting, &sc->req.node);

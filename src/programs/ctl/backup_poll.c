@@ -47,19 +47,10 @@ static int call_status(struct ctl *c, struct client *client, struct slice reques
     return ctl_rpc(c, client, "/cairnpb.Backup/Status", CTL_RETRYABLE, request, reply);
 }
 
-static void clear_failure(struct ctl *c)
-{
-    c->fail.rc = 0;
-    buf_clear(&c->fail.text);
-    buf_clear(&c->advice);
-}
-
 /* Not linearizable: the status matters most when there is no leader. */
 static int members_list(struct ctl_backup *b, Etcdserverpb__MemberListResponse *out)
 {
-    Etcdserverpb__MemberListRequest req = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    return ctl_rpc_pb(b->c, b->default_client, "/etcdserverpb.Cluster/MemberList", CTL_RETRYABLE,
-                      &req.base, &etcdserverpb__member_list_response__descriptor, &out->base, NULL);
+    return ctl_fetch_local_members(b->c, b->default_client, out, NULL);
 }
 
 /* ---- finding a member that has the status ---- */
@@ -94,7 +85,7 @@ static bool try_endpoint(struct ctl_backup *b, struct slice endpoint, struct sli
     if (!is_found) {
         source_close(&b->main);
     }
-    clear_failure(b->c);
+    ctl_clear_failure(b->c);
     return is_found;
 }
 
@@ -116,7 +107,7 @@ static bool search(struct ctl_backup *b, struct slice request, bool accepts_0_2)
         }
     }
     source_close(&b->main);
-    clear_failure(c);
+    ctl_clear_failure(c);
     return false;
 }
 
@@ -191,7 +182,7 @@ static void poll_directly(struct ctl_backup *b, struct backup_report *r, struct 
     } else {
         source_close(s);
     }
-    clear_failure(b->c);
+    ctl_clear_failure(b->c);
 }
 
 /* ---- polling ---- */

@@ -163,9 +163,7 @@ static int round_run(struct bootstrap *b)
         if (rc != 0) {
             reason_set(b, c->endpoints[i], buf_cstr(&c->fail.text));
         }
-        c->fail.rc = 0;
-        buf_clear(&c->fail.text);
-        buf_clear(&c->advice);
+        ctl_clear_failure(c);
     }
     return 0;
 }

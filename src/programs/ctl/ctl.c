@@ -425,6 +425,13 @@ int ctl_rpc(struct ctl *c, struct client *client, const char *method, unsigned f
     return err == 0 ? 0 : cli_fail(&c->fail, CLI_RC_ERROR, "%s", buf_cstr(&c->error.text));
 }
 
+void ctl_clear_failure(struct ctl *c)
+{
+    c->fail.rc = 0;
+    buf_clear(&c->fail.text);
+    buf_clear(&c->advice);
+}
+
 int ctl_bad_reply(struct ctl *c, int err)
 {
     return cli_fail(&c->fail, CLI_RC_ERROR,

@@ -143,6 +143,8 @@ void ctl_explain_unreachable(struct ctl *c, const struct client *client, struct 
 /* Fails with exit status 1 if no endpoint is reachable, for commands that would otherwise wait
  * forever. As etcdctl, it always succeeds, because etcdctl waits. */
 MUST_USE int ctl_check_reachable(struct ctl *c, struct client *client);
+/* Forgets the last failure and its advice, so that the command can go on. */
+void ctl_clear_failure(struct ctl *c);
 /* Fails because a response cannot be decoded. Returns the exit status. */
 MUST_USE int ctl_bad_reply(struct ctl *c, int err);
 /* Converts the result of a print_* function to an exit status. */

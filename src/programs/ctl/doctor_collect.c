@@ -334,15 +334,6 @@ static void collect_conditions(struct ctl *c, struct client *client, struct doct
 
 /* ---- members ---- */
 
-bool doctor_fetch_members(struct ctl *c, struct client *client,
-                          Etcdserverpb__MemberListResponse *out, struct buf *raw)
-{
-    Etcdserverpb__MemberListRequest req = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    req.linearizable = false;
-    return ctl_rpc_pb(c, client, "/etcdserverpb.Cluster/MemberList", CTL_RETRYABLE, &req.base,
-                      &etcdserverpb__member_list_response__descriptor, &out->base, raw) == 0;
-}
-
 static bool fetch_members(struct doctor_collector *col, Etcdserverpb__MemberListResponse *out)
 {
     struct ctl *c = col->c;
@@ -350,7 +341,7 @@ static bool fetch_members(struct doctor_collector *col, Etcdserverpb__MemberList
     bool has_list = false;
     for (size_t i = 0; i < col->probe_count && !has_list; i++) {
         has_list = col->probes[i].status != NULL &&
-                   doctor_fetch_members(c, col->probes[i].client, out, &raw);
+                   ctl_fetch_local_members(c, col->probes[i].client, out, &raw) == 0;
     }
     if (has_list) {
         col->member_list = arena_copy(c, buf_slice(&raw));

@@ -58,10 +58,6 @@ void doctor_collector_deinit(struct doctor_collector *col);
 
 /* Returns the endpoint's status, or NULL if the request failed. */
 const Etcdserverpb__StatusResponse *doctor_fetch_status(struct ctl *c, struct client *client);
-/* Reads the endpoint's own member list, which needs no quorum. `raw` receives the encoded response
- * and may be NULL. Returns false if the request failed. */
-bool doctor_fetch_members(struct ctl *c, struct client *client,
-                          Etcdserverpb__MemberListResponse *out, struct buf *raw);
 /* Returns a description of how the member lists of the probed endpoints differ, or NULL if they are
  * equal. Takes about 1 s longer if they differ. */
 const char *doctor_compare_member_lists(struct doctor_collector *col);

@@ -11,6 +11,7 @@
 #include <inttypes.h>
 
 #include "ctl/doctor_collect.h"
+#include "ctl/member_query.h"
 
 enum { ROUNDS = 3, ROUND_INTERVAL_MS = 500 };
 
@@ -156,7 +157,7 @@ static size_t collect_views(struct doctor_collector *col, struct view *views, ui
             continue;
         }
         *applied = u64_max(*applied, v.status->raftappliedindex);
-        if (v.status->islearner || !doctor_fetch_members(col->c, s->client, &v.list, NULL)) {
+        if (v.status->islearner || ctl_fetch_local_members(col->c, s->client, &v.list, NULL) != 0) {
             v.list.n_members = 0;
         }
         views[count++] = v;

@@ -44,15 +44,13 @@ static int members_check(struct ctl *c, const struct join_list *list,
 static int members_fetch(struct ctl *c, const struct slice *endpoint,
                          Etcdserverpb__MemberListResponse *out)
 {
-    Etcdserverpb__MemberListRequest req = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
     struct client *client;
     c->error.code = GRPC_INVALID_ARGUMENT; /* stays if the settings are unusable */
     int rc = ctl_connect_to(c, endpoint, 1, &client);
     if (rc != 0) {
         return rc;
     }
-    rc = ctl_rpc_pb(c, client, "/etcdserverpb.Cluster/MemberList", CTL_RETRYABLE, &req.base,
-                    &etcdserverpb__member_list_response__descriptor, &out->base, NULL);
+    rc = ctl_fetch_local_members(c, client, out, NULL);
     client_destroy(client);
     return rc;
 }
@@ -72,9 +70,7 @@ static int endpoints_check(struct ctl *c, const struct join_list *list, size_t *
             buf_printf(&c->err, "No member list from %s: %s\n", ctl_cstr(c, c->endpoints[i]),
                        buf_cstr(&c->fail.text));
             ctl_flush(c);
-            c->fail.rc = 0;
-            buf_clear(&c->fail.text);
-            buf_clear(&c->advice);
+            ctl_clear_failure(c);
             continue;
         }
         rc = rc != 0 ? rc : members_check(c, list, &members);

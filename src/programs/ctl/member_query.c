@@ -13,12 +13,24 @@ int ctl_fail_member(struct ctl *c, const Etcdserverpb__Member *m, const char *wh
                     m->name[0] == '\0' ? "unstarted" : m->name, what);
 }
 
-int ctl_fetch_members(struct ctl *c, struct client *client, Etcdserverpb__MemberListResponse *out)
+static int member_list_call(struct ctl *c, struct client *client, bool is_linearizable,
+                            Etcdserverpb__MemberListResponse *out, struct buf *raw)
 {
     Etcdserverpb__MemberListRequest req = ETCDSERVERPB__MEMBER_LIST_REQUEST__INIT;
-    req.linearizable = true;
+    req.linearizable = is_linearizable;
     return ctl_rpc_pb(c, client, "/etcdserverpb.Cluster/MemberList", CTL_RETRYABLE, &req.base,
-                      &etcdserverpb__member_list_response__descriptor, &out->base, NULL);
+                      &etcdserverpb__member_list_response__descriptor, &out->base, raw);
+}
+
+int ctl_fetch_members(struct ctl *c, struct client *client, Etcdserverpb__MemberListResponse *out)
+{
+    return member_list_call(c, client, true, out, NULL);
+}
+
+int ctl_fetch_local_members(struct ctl *c, struct client *client,
+                            Etcdserverpb__MemberListResponse *out, struct buf *raw)
+{
+    return member_list_call(c, client, false, out, raw);
 }
 
 const Etcdserverpb__Member *ctl_member_find(const Etcdserverpb__MemberListResponse *list,

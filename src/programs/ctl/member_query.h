@@ -30,6 +30,10 @@ MUST_USE int ctl_parse_peer_urls(struct ctl *c, char ***out, size_t *out_count);
 /* Fetches the member list with a linearizable read. */
 MUST_USE int ctl_fetch_members(struct ctl *c, struct client *client,
                                Etcdserverpb__MemberListResponse *out);
+/* Fetches the responding member's own list, which needs no quorum and may be stale. `raw` receives
+ * the encoded response and may be NULL. */
+MUST_USE int ctl_fetch_local_members(struct ctl *c, struct client *client,
+                                     Etcdserverpb__MemberListResponse *out, struct buf *raw);
 /* Finds a member by hexadecimal ID, or else by name. Returns NULL if there is none or the name is
  * ambiguous. */
 const Etcdserverpb__Member *ctl_member_find(const Etcdserverpb__MemberListResponse *list,

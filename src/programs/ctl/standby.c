@@ -309,8 +309,7 @@ static int status_await(struct session *s)
                                         "log, and run `cairnctl standby status`.\n");
             return rc;
         }
-        c->fail.rc = 0;
-        buf_clear(&c->fail.text);
+        ctl_clear_failure(c);
     }
 }
 

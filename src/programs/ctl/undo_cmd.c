@@ -280,9 +280,7 @@ static void upload_await(struct undo *u, int64_t revision)
         (void)!ctl_backup_await(b, revision, UPLOAD_WAIT_MS);
     }
     ctl_backup_destroy(b);
-    u->c->fail.rc = 0;
-    buf_clear(&u->c->fail.text);
-    buf_clear(&u->c->advice);
+    ctl_clear_failure(u->c);
 }
 
 /* A backup that lacks the newest deletion would select an older one, which may have been intended. */

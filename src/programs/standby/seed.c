@@ -20,7 +20,6 @@ static const struct semver VERSION_MIN = {3, 5, 16};
 struct seed {
     struct standby *standby;
     const struct standby_options *options;
-    const struct node_config *member;
     struct client_runner runner;
     struct client_error failure; /* of the last call */
     uint64_t status_ms, logged_ms;
@@ -52,7 +51,7 @@ static int call_failed(struct seed *d, int err, const char *what)
 static int version_check(struct seed *d, struct slice text)
 {
     struct semver v;
-    const struct compat_rules *pin = d->member->driver.pin;
+    const struct compat_rules *pin = d->standby->member->driver.pin;
     bool is_supported = semver_parse(text, &v) == 0 && semver_compare(v, VERSION_MIN) >= 0 &&
                         v.major == 3 && v.minor <= COMPAT_LATEST;
     if (is_supported && pin != NULL && pin->version.minor > v.minor) {
@@ -77,7 +76,7 @@ static int version_check(struct seed *d, struct slice text)
 /* Free pages do not count against the quota. */
 static int quota_check(struct seed *d, uint64_t used_bytes)
 {
-    int64_t flag = d->member->driver.quota_bytes;
+    int64_t flag = d->standby->member->driver.quota_bytes;
     uint64_t quota = flag == 0 ? LIMIT_QUOTA_BYTES_DEFAULT : (uint64_t)flag;
     if (flag < 0 || used_bytes < quota - quota / LIMIT_QUOTA_RESERVE_DIVISOR) {
         return 0;
@@ -219,7 +218,6 @@ int standby_seed(struct standby *s, const struct standby_options *o, struct buf 
 {
     struct seed d = {.standby = s,
                      .options = o,
-                     .member = s->member,
                      .runner = {o->wait.run, o->wait.stop, o->wait.arg},
                      .logged_ms = env_mono_ms(s->env),
                      .error = error};
