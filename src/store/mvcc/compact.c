@@ -32,7 +32,8 @@
 #include "schema/schema.h"
 
 enum { REVS_PER_LEAF_GUESS = 8 }; /* used when the backend does not know the leaf boundaries */
-/* Scan costs relative to visiting one key. Dropping revisions from 512 keys takes about 0.5 ms. */
+/* Scan costs relative to visiting one key or queuing one revision. Dropping revisions from 512 keys
+ * takes about 0.5 ms. */
 enum { DROP_COST = 7, LEAF_COST = 8 /* skipping a leaf with nothing to drop */ };
 
 void compact_init(struct mvcc_store *s)
@@ -58,7 +59,7 @@ static void start(struct mvcc_store *s, int64_t target, int64_t prev, bool needs
 {
     struct mvcc_compaction *c = &s->compaction;
     ensure(target > prev);
-    ensure(c->removals.len == 0);
+    ensure(c->removals.len == 0 && c->queued == 0);
     c->target = target;
     c->prev = prev;
     c->needs_hash = needs_hash;
@@ -174,20 +175,32 @@ static void finish(struct mvcc_store *s)
     }
 }
 
-/* Drops the key's oldest `count` revisions and queues their records. Returns false if that removed
- * the key and invalidated `pos`. */
-static bool key_compact(struct mvcc_store *s, struct keyindex_pos *pos, uint32_t count)
+/* Queues as many of the key's oldest `count` revisions as one step and the queue allow. Returns
+ * the number that it added. */
+static uint32_t key_queue(struct mvcc_compaction *c, const struct keyview *key, uint32_t count)
+{
+    const struct keyrev *revs = keyview_revs(key);
+    uint64_t max = u64_min(removal_queue_capacity_left(&c->removals), MVCC_STEP_KEYS);
+    ensure(c->queued < count);
+    uint32_t added = (uint32_t)u64_min(count - c->queued, max);
+    for (uint32_t i = 0; i < added; i++) {
+        removal_queue_add(&c->removals, &revs[c->queued++]);
+    }
+    return added;
+}
+
+/* Drops the key's queued revisions from the index. That moves all of its other revisions, so it is
+ * not done in every step. Returns false if it removed the key and invalidated `pos`. */
+static bool key_drop(struct mvcc_store *s, struct keyindex_pos *pos)
 {
     const struct keyrev *revs = keyview_revs(&pos->view);
-    ensure(count <= removal_queue_capacity_left(&s->compaction.removals));
+    uint32_t count = s->compaction.queued;
     /* I3: the newest dropped revision is a deletion, or a later one replaces it by the target. */
     int64_t target = s->compaction.target;
     ensure(keyrev_is_tombstone(&revs[count - 1])
                ? revs[count - 1].main < target
                : count < pos->view.count && revs[count].main <= target);
-    for (uint32_t i = 0; i < count; i++) {
-        removal_queue_add(&s->compaction.removals, &revs[i]);
-    }
+    s->compaction.queued = 0;
     return keyindex_drop(&s->index, pos, count);
 }
 
@@ -217,10 +230,13 @@ static void collect(struct mvcc_store *s)
             (void)keyindex_next(&s->index, &pos);
             continue;
         }
-        cost += DROP_COST;
         keyview_copy_key(&pos.view, &c->key);
-        bool is_partial = count > capacity;
-        if (!key_compact(s, &pos, is_partial ? (uint32_t)capacity : count)) {
+        cost += DROP_COST + key_queue(c, &pos.view, count);
+        bool is_partial = c->queued < count;
+        if (is_partial && removal_queue_capacity_left(&c->removals) > 0) {
+            return; /* the next step continues with this key */
+        }
+        if (!key_drop(s, &pos)) {
             (void)keyindex_seek(&s->index, buf_slice(&c->key), &pos);
         } else if (!is_partial) {
             (void)keyindex_next(&s->index, &pos);

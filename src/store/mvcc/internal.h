@@ -39,6 +39,7 @@ struct mvcc_compaction {
     bool needs_hash;   /* waiting for the hash to be computed or skipped */
     bool has_begun;    /* records may have been removed, possibly before a restart */
     struct buf key;    /* where the index scan resumes */
+    uint32_t queued;   /* revisions of that key that are in `removals` and still in the index */
     struct removal_queue removals;
     bool has_dropped;  /* revisions may have been dropped from the index */
     bool is_collected; /* `removals` is sorted and draining */

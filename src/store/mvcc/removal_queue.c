@@ -6,14 +6,28 @@
 #include "base/assert.h"
 #include "base/buf.h"
 
+struct removal_queue_run {
+    struct heap_node node;
+    uint32_t at;
+    uint32_t len;
+    struct keyrev revs[REMOVAL_QUEUE_RUN_LEN];
+};
+
+static struct removal_queue_run *run_at(const struct removal_queue *q, size_t slot)
+{
+    return container_of(q->heads.slots[slot].node, struct removal_queue_run, node);
+}
+
 void removal_queue_deinit(struct removal_queue *q)
 {
-    heap_deinit(&q->heads);
-    for (size_t i = 0; i * REMOVAL_QUEUE_RUN_LEN < q->len; i++) {
-        mem_free(q->runs[i].revs);
-        q->runs[i] = (struct removal_queue_run){.revs = NULL};
+    while (q->heads.len > 0) {
+        struct removal_queue_run *run = run_at(q, q->heads.len - 1);
+        heap_remove(&q->heads, &run->node);
+        mem_free(run);
     }
-    q->len = 0;
+    heap_deinit(&q->heads);
+    mem_free(q->open);
+    *q = (struct removal_queue){0};
 }
 
 size_t removal_queue_capacity_left(const struct removal_queue *q)
@@ -32,31 +46,12 @@ static int rev_compare(const void *a, const void *b)
                                                 : (x->sub_tombstone < y->sub_tombstone ? -1 : 1);
 }
 
-static void run_sort(struct removal_queue_run *run)
-{
-    qsort(run->revs, run->len, sizeof(run->revs[0]), rev_compare);
-}
-
-void removal_queue_add(struct removal_queue *q, const struct keyrev *rev)
-{
-    ensure(q->len < REMOVAL_QUEUE_MAX);
-    ensure(q->heads.len == 0);
-    struct removal_queue_run *run = &q->runs[q->len++ / REMOVAL_QUEUE_RUN_LEN];
-    if (run->revs == NULL) {
-        run->revs = mem_alloc_array(REMOVAL_QUEUE_RUN_LEN, sizeof(run->revs[0]));
-    }
-    run->revs[run->len++] = *rev;
-    if (run->len == REMOVAL_QUEUE_RUN_LEN) {
-        run_sort(run);
-    }
-}
-
-static void run_next(struct removal_queue *q, struct removal_queue_run *run)
+/* Files the run under its smallest remaining revision, or frees it if none remains. */
+static void run_file(struct removal_queue *q, struct removal_queue_run *run)
 {
     if (run->at == run->len) {
         heap_remove(&q->heads, &run->node);
-        mem_free(run->revs);
-        run->revs = NULL;
+        mem_free(run);
         return;
     }
     const struct keyrev *r = &run->revs[run->at];
@@ -65,24 +60,35 @@ static void run_next(struct removal_queue *q, struct removal_queue_run *run)
 
 void removal_queue_sort(struct removal_queue *q)
 {
-    ensure(q->heads.len == 0);
-    if (q->len % REMOVAL_QUEUE_RUN_LEN != 0) {
-        run_sort(&q->runs[q->len / REMOVAL_QUEUE_RUN_LEN]);
+    if (q->open != NULL) {
+        qsort(q->open->revs, q->open->len, sizeof(q->open->revs[0]), rev_compare);
+        run_file(q, q->open);
+        q->open = NULL;
     }
-    for (size_t i = 0; i * REMOVAL_QUEUE_RUN_LEN < q->len; i++) {
-        run_next(q, &q->runs[i]);
+}
+
+void removal_queue_add(struct removal_queue *q, const struct keyrev *rev)
+{
+    ensure(q->len < REMOVAL_QUEUE_MAX);
+    if (q->open == NULL) {
+        q->open = mem_zalloc(sizeof(*q->open));
+    }
+    q->open->revs[q->open->len++] = *rev;
+    q->len++;
+    if (q->open->len == REMOVAL_QUEUE_RUN_LEN) {
+        removal_queue_sort(q);
     }
 }
 
 bool removal_queue_pop(struct removal_queue *q, struct keyrev *out)
 {
+    ensure(q->open == NULL);
     if (q->heads.len == 0) {
         removal_queue_deinit(q);
         return false;
     }
-    struct removal_queue_run *run =
-        container_of(q->heads.slots[0].node, struct removal_queue_run, node);
+    struct removal_queue_run *run = run_at(q, 0);
     *out = run->revs[run->at++];
-    run_next(q, run);
+    run_file(q, run);
     return true;
 }

@@ -9,8 +9,8 @@
  * It consists of sorted runs and a heap of their heads, so no call costs more than sorting one run.
  * Each run has its own allocation, because growing a single array blocked the main thread for 4 ms.
  *
- * Invariant G1: every run except the last is sorted; after removal_queue_sort the last one is too.
- * Limit: REMOVAL_QUEUE_MAX revisions (8 MiB). A larger compaction drains and refills the queue.
+ * Limit: REMOVAL_QUEUE_MAX revisions (256 MiB), which is five minutes of 55,000 writes per second. A
+ * larger compaction drains and refills the queue, and rewrites most leaves once for each filling.
  * Thread: main. Tests: test/unit/mvcc/removal_queue_test.c.
  */
 #ifndef MVCC_REMOVAL_QUEUE_H
@@ -21,19 +21,14 @@
 
 enum {
     REMOVAL_QUEUE_RUN_LEN = 1024, /* sorting one run takes about 0.1 ms */
-    REMOVAL_QUEUE_RUNS_MAX = 512,
-    REMOVAL_QUEUE_MAX = REMOVAL_QUEUE_RUN_LEN * REMOVAL_QUEUE_RUNS_MAX,
+    REMOVAL_QUEUE_MAX = 16 << 20,
 };
 
+/* A zeroed queue is empty. */
 struct removal_queue {
-    size_t len;        /* revisions added, over all runs */
-    struct heap heads; /* the smallest remaining revision of each run */
-    struct removal_queue_run {
-        struct heap_node node;
-        struct keyrev *revs; /* REMOVAL_QUEUE_RUN_LEN slots; NULL if unused or drained */
-        uint32_t at;
-        uint32_t len;
-    } runs[REMOVAL_QUEUE_RUNS_MAX];
+    size_t len;                     /* revisions added, over all runs */
+    struct heap heads;              /* the sorted runs, by their smallest remaining revision */
+    struct removal_queue_run *open; /* the run being filled, or NULL */
 };
 
 /* Frees all memory and leaves the queue empty and reusable. */

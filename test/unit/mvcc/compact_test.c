@@ -3,6 +3,7 @@
  * Tests of compaction: which records are removed, incremental steps, restarts during a compaction,
  * and the order in which the meta rows are written.
  */
+#include "mvcc/internal.h"
 #include "store_model.h"
 
 #include <stdio.h>
@@ -200,6 +201,52 @@ static void test_hot_key_takes_many_steps(void **state)
     world_deinit(&w);
 }
 
+/* Queuing a long history takes several steps, between which the key may change. */
+static void test_long_history_is_queued_in_steps(void **state)
+{
+    (void)state;
+    enum { PUTS = 3 * MVCC_STEP_KEYS };
+    struct world w;
+    world_init(&w, 1);
+    struct wire_put_req put = {.key = SLICE_LIT("hot"), .value = SLICE_LIT("v")};
+    for (int i = 0; i < PUTS; i++) {
+        assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
+    }
+    assert_int_equal(mvcc_compact(w.store, mvcc_rev(w.store)), 0);
+    mvcc_compact_hash_skip(w.store);
+    size_t steps = 0;
+    for (; mvcc_compact_state(w.store) == MVCC_COMPACT_RUN; steps++) {
+        size_t queued = w.store->compaction.removals.len;
+        (void)mvcc_compact_step(w.store, 1000, NULL);
+        assert_true(w.store->compaction.removals.len <= queued + MVCC_STEP_KEYS);
+        assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
+        mvcc_check(w.store);
+    }
+    assert_int_equal(fake_backend_record_count(w.backend), 1 + steps);
+    world_deinit(&w);
+}
+
+/* The keys' records are interleaved in the file, so each further pass would rewrite every leaf. */
+static void test_large_compaction_takes_one_pass(void **state)
+{
+    (void)state;
+    enum { KEYS = 1000, PUTS = 600000 };
+    struct world w;
+    world_init(&w, 1);
+    for (uint32_t i = 0; i < PUTS; i++) {
+        uint32_t key = i % KEYS;
+        struct wire_put_req put = {.key = slice_make(&key, sizeof(key))};
+        assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
+    }
+    assert_int_equal(mvcc_compact(w.store, mvcc_rev(w.store)), 0);
+    mvcc_compact_hash_skip(w.store);
+    for (int i = 0; i < PUTS && fake_backend_record_count(w.backend) == PUTS; i++) {
+        (void)mvcc_compact_step(w.store, 1, NULL);
+    }
+    assert_int_equal(w.store->compaction.removals.len, PUTS - KEYS);
+    world_deinit(&w);
+}
+
 /* Returns the number of records that one step removes, given a budget of `*bytes` for rewritten
  * leaves. */
 static size_t removed_for(int64_t revs_per_leaf, uint64_t *bytes)
@@ -306,6 +353,8 @@ int main(void)
         cmocka_unit_test(test_random_matches_model),
         cmocka_unit_test(test_restart_in_the_middle),
         cmocka_unit_test(test_hot_key_takes_many_steps),
+        cmocka_unit_test(test_long_history_is_queued_in_steps),
+        cmocka_unit_test(test_large_compaction_takes_one_pass),
         cmocka_unit_test(test_pins_delay_removal),
         cmocka_unit_test(test_budget_counts_leaves),
         cmocka_unit_test(test_revision_bounds),

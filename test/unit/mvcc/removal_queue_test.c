@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of the compaction removal queue against a sorted array, with sizes below one run, at run
- * boundaries and at the maximum.
+ * boundaries and of many runs.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -48,7 +48,7 @@ static void round_trip(struct removal_queue *g, struct prng *prng, size_t count)
         assert_int_equal(compare(&rev, &model[i]), 0);
     }
     assert_false(removal_queue_pop(g, &rev));
-    assert_null(g->runs[0].revs);
+    assert_null(g->open);
     assert_null(g->heads.slots);
     assert_int_equal(removal_queue_capacity_left(g), REMOVAL_QUEUE_MAX);
     mem_free(model);
@@ -65,7 +65,7 @@ static void test_revisions_come_out_sorted(void **state)
                                     REMOVAL_QUEUE_RUN_LEN - 1,
                                     REMOVAL_QUEUE_RUN_LEN + 1,
                                     3 * REMOVAL_QUEUE_RUN_LEN,
-                                    REMOVAL_QUEUE_MAX};
+                                    600 * REMOVAL_QUEUE_RUN_LEN + 7};
     struct removal_queue g = {0};
     struct prng prng;
     prng_init(&prng, 7);
@@ -81,7 +81,7 @@ static void test_deinit_discards_entries(void **state)
     struct removal_queue g = {0};
     struct prng prng;
     prng_init(&prng, 8);
-    for (size_t i = 0; i < 1000; i++) {
+    for (size_t i = 0; i < 3000; i++) {
         struct keyrev rev = random_rev(&prng);
         removal_queue_add(&g, &rev);
     }
