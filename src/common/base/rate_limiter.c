@@ -25,7 +25,7 @@ void rate_limiter_init(struct rate_limiter *p, uint64_t requested_max)
 /* Returns the lowest rate at which maintenance keeps up with client writes. */
 static uint64_t rate_floor(const struct rate_limiter *p)
 {
-    uint64_t floor = 2 * p->client_write_rate;
+    uint64_t floor = RATE_LIMITER_WRITE_FACTOR * p->client_write_rate;
     floor = floor < RATE_LIMITER_MIN_BYTES ? RATE_LIMITER_MIN_BYTES : floor;
     if (p->quota_percent > RATE_LIMITER_QUOTA_LOW) {
         uint64_t part = p->quota_percent < RATE_LIMITER_QUOTA_HIGH
@@ -34,7 +34,7 @@ static uint64_t rate_floor(const struct rate_limiter *p)
         uint64_t urgent = p->max_rate * part / (RATE_LIMITER_QUOTA_HIGH - RATE_LIMITER_QUOTA_LOW);
         floor = urgent > floor ? urgent : floor;
     }
-    return floor < p->max_rate ? floor : p->max_rate;
+    return p->has_fixed_max ? u64_min(floor, p->max_rate) : floor;
 }
 
 static uint64_t moving_average(uint64_t baseline, uint64_t sample, uint64_t divisor)
@@ -71,9 +71,7 @@ static void adjust_rate(struct rate_limiter *p, uint64_t elapsed_ms)
     } else if (p->is_exhausted && !was_idle) {
         p->rate += p->rate / 10;
     }
-    uint64_t floor = rate_floor(p);
-    p->rate = p->rate < floor ? floor : p->rate;
-    p->rate = p->rate > p->max_rate ? p->max_rate : p->rate;
+    p->rate = u64_max(u64_min(p->rate, p->max_rate), rate_floor(p));
     p->is_exhausted = p->has_slow_loop = false;
     p->sync_us = p->syncs = p->written = 0;
 }

@@ -11,8 +11,9 @@
  *   iteration was slow while a client was active.
  * - Otherwise it grows by 10 % if a request could not be granted in full.
  * - It never falls below a floor that lets maintenance keep up. The floor is the largest of
- *   RATE_LIMITER_MIN_BYTES, twice the client write rate (all writes eventually become garbage), and
- *   a value that rises to the maximum as the quota fills.
+ *   RATE_LIMITER_MIN_BYTES, RATE_LIMITER_WRITE_FACTOR times the client write rate, and a value that
+ *   rises to the maximum as the quota fills. It overrides the default maximum, but not the
+ *   operator's.
  *
  * Each active user receives three quarters of what the users before it leave, and the last one
  * receives the rest.
@@ -22,7 +23,8 @@
  *
  * Invariants:
  * - P1 A user that keeps requesting receives a share of the budget within RATE_LIMITER_STEP_MS.
- * - P2 While limited, no second grants more than the maximum rate plus one step's worth per user.
+ * - P2 While limited, no second grants more than the maximum rate or the floor, plus one step's
+ *   worth per user.
  *
  * The limiter is deterministic. Thread: main.
  * See docs/internals/storage.md; test/unit/base/rate_limiter_test.c.
@@ -42,6 +44,9 @@ enum {
     RATE_LIMITER_CLIENT_MS = 250,
     RATE_LIMITER_MAX_BYTES = 64 << 20, /* default maximum, per second: --background-io-mb */
     RATE_LIMITER_MIN_BYTES = 1 << 20,
+    /* Every written byte is later read twice, for the hash and the removal of a compaction. The
+     * file grows until that is done, so it should take at most half of the time. */
+    RATE_LIMITER_WRITE_FACTOR = 4,
     RATE_LIMITER_INITIAL_BYTES = 4 << 20, /* initial rate, per second */
     RATE_LIMITER_SLOW_LOOP_US = 2000,     /* a longer loop iteration halves the rate */
     RATE_LIMITER_SYNC_FLOOR_US = 300, /* shorter syncs never count as slow, whatever the baseline */

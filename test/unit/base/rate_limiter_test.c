@@ -61,7 +61,8 @@ static void rate_adapts_to_conditions(void **state)
         {{.sync_us = 2 * STEP_US}, 60 * MIB, 65 * MIB}, /* doubled, but still negligible */
         {{.sync_us = STEP_US, .iteration_us = 1900}, 60 * MIB, 65 * MIB},
         {{.sync_us = STEP_US, .iteration_us = 5000}, MIB / 2, 2 * MIB},
-        {{.sync_us = STEP_US, .iteration_us = 5000, .client_bytes = 4 * MIB}, 7 * MIB, 9 * MIB},
+        {{.sync_us = STEP_US, .iteration_us = 5000, .client_bytes = 4 * MIB}, 15 * MIB, 17 * MIB},
+        {{.sync_us = STEP_US, .iteration_us = 5000, .client_bytes = 50 * MIB}, 60 * MIB, 65 * MIB},
         {{.sync_us = STEP_US, .iteration_us = 5000, .fill_percent = 76}, 2 * MIB, 8 * MIB},
         {{.sync_us = STEP_US, .iteration_us = 5000, .fill_percent = 95}, 60 * MIB, 65 * MIB},
     };
@@ -79,6 +80,19 @@ static void rate_adapts_to_conditions(void **state)
             fail_msg("row %zu: %llu KiB", i, (unsigned long long)bytes >> 10);
         }
     }
+}
+
+/* With a fixed limit, the file would grow without end under a high enough write rate. */
+static void the_default_maximum_yields_to_the_write_rate(void **state)
+{
+    (void)state;
+    struct rate_limiter p;
+    uint64_t now_ms = 0;
+    rate_limiter_init(&p, 0);
+    const struct conditions busy = {.sync_us = STEP_US, .client_bytes = 50 * MIB};
+    assert_in_range(run_seconds(&p, &now_ms, 10, &busy), 195 * MIB, 205 * MIB);
+    assert_in_range(run_seconds(&p, &now_ms, 10, &(struct conditions){.sync_us = STEP_US}),
+                    60 * MIB, 65 * MIB);
 }
 
 /* If a disk becomes permanently slower, its new latency eventually becomes the baseline. */
@@ -168,6 +182,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(rate_adapts_to_conditions),
+        cmocka_unit_test(the_default_maximum_yields_to_the_write_rate),
         cmocka_unit_test(baseline_follows_sustained_latency),
         cmocka_unit_test(no_consumer_starves),
         cmocka_unit_test(only_clients_cause_a_limit),

@@ -109,6 +109,7 @@ static bool compacts_between_reads(unsigned read_ms)
     for (int i = 0; i < RECORDS / 10; i++) {
         put_many(10, value);
     }
+    mf_wait_ms(&m, 20000); /* the limit would otherwise follow the high write rate */
     struct core *c = driver_core(m.driver);
     const struct raft_message read = {
         .type = RAFT_MSG_READ_INDEX, .from = 2, .to = core_member_id(c)};
