@@ -123,7 +123,6 @@ struct watch_work {
     struct env_timer retry; /* after a read hit a corrupt page */
     unsigned tries;
     bool is_pausing;
-    bool has_paused;     /* the pause for the next read was already started */
     int64_t rev;         /* store revision at the last iteration */
     uint64_t changed_ms; /* when it last changed */
 };

@@ -6,7 +6,8 @@
  * A chunk of history costs the main thread about 0.1 ms, and a watcher that lags far needs the next
  * one at once. Without pacing, writes would wait for history half of the time. While the store is
  * changing, there is therefore a pause before each chunk, whether it comes from disk or from
- * memory.
+ * memory. The worker reads during the pause: on a busy member, every wait costs a whole loop
+ * iteration, and a watcher must get more revisions per iteration than the writers add.
  *
  * Invariants: one chunk is read at a time. The events of an iteration are delivered at its end.
  */
@@ -95,26 +96,9 @@ static bool is_changing(const struct driver *d)
     return env_mono_ms(d->env) <= d->watch.changed_ms + WATCH_CHANGING_MS;
 }
 
-/* Starts the pause before the next chunk if one is needed. Returns true if it did. */
-static bool must_pause(struct driver *d)
-{
-    ensure(!d->watch.is_pausing);
-    if (d->watch.has_paused || !is_changing(d)) {
-        return false;
-    }
-    d->watch.is_pausing = true;
-    d->watch.has_paused = true;
-    d->env->exec->ops->timer_start(d->env->exec, &d->watch.pause, WATCH_PAUSE_MS);
-    return true;
-}
-
 static void read_next(struct driver *d)
 {
-    if (!watchable_wants_job(d->watch.hub) || must_pause(d)) {
-        return;
-    }
     ensure(d->watch.read == NULL); /* one at a time */
-    d->watch.has_paused = false;
     d->watch.read = watchable_start_job(d->watch.hub);
     d->watch.job.run = watch_run;
     d->watch.job.done = watch_done;
@@ -128,12 +112,15 @@ static int catch_up(struct driver *d)
         return 0;
     }
     int err = watchable_catch_up(d->watch.hub);
-    if (err == ERR_AGAIN) {
-        d->watch.has_paused = false;
-        return must_pause(d) ? 0 : ERR_AGAIN;
-    }
-    if (err == 0) {
+    bool has_more = err == ERR_AGAIN;
+    if ((err == 0 || has_more) && watchable_wants_job(d->watch.hub)) {
         read_next(d);
+        has_more = true;
+    }
+    if (has_more && is_changing(d)) {
+        d->watch.is_pausing = true;
+        d->env->exec->ops->timer_start(d->env->exec, &d->watch.pause, WATCH_PAUSE_MS);
+        return 0;
     }
     return err;
 }

@@ -187,6 +187,8 @@ static bool on_deliver(struct watcher *w, const struct watch_delivery *d)
         events_send(wc, &r, d->events, d->count);
     }
     cw->is_progress_due = false;
+    /* Otherwise the next chunk of history would be read and encoded only to be refused. */
+    wc->stream.is_blocked = !grpc_call_can_send(wc->call);
     return true;
 }
 
@@ -248,7 +250,7 @@ static void on_progress(struct env_timer *t)
 static void progress_respond(struct watch_call *wc)
 {
     FAILPOINT(beforeProgressIfSync);
-    if (list_is_empty(&wc->stream.watchers) || wc->stream.is_blocked) {
+    if (list_is_empty(&wc->stream.watchers) || wc->is_paused) {
         return;
     }
     LIST_FOREACH (&wc->stream.watchers, n) {

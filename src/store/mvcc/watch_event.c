@@ -70,36 +70,31 @@ struct rcbuf *watch_event_plain(const struct watch_event *e)
     return encode(e, NULL);
 }
 
-/* Looks up the revision of the event's previous value. Runs once per event. */
-static void prev_find(const struct mvcc_store *s, struct watch_event *e)
+bool watch_event_needs_prev(const struct mvcc_store *s, struct watch_event *e)
 {
     struct keystate state;
     int64_t at = e->rev.main - 1;
-    ensure(e->prev_state == WATCH_PREV_UNKNOWN);
-    e->prev_state = WATCH_PREV_NONE;
-    if (!e->is_create && at >= s->compact_rev && keyindex_get(&s->index, e->key, at, &state)) {
-        e->prev_rev = (struct backend_rev){state.main, state.sub, false};
-        e->prev_state = WATCH_PREV_UNREAD;
+    if (e->prev_state == WATCH_PREV_UNKNOWN) {
+        e->prev_state = WATCH_PREV_NONE;
+        if (!e->is_create && at >= s->compact_rev && keyindex_get(&s->index, e->key, at, &state)) {
+            e->prev_rev = (struct backend_rev){state.main, state.sub, false};
+            e->prev_state = WATCH_PREV_LOCATED;
+        }
     }
+    return e->prev_state == WATCH_PREV_LOCATED && e->with_prev == NULL;
 }
 
-static int prev_encode(const struct mvcc_store *s, struct watch_event *e)
+int watch_event_set_prev(struct watch_event *e, int err, struct backend_record *record)
 {
     ensure(e->with_prev == NULL);
-    if (e->prev_state == WATCH_PREV_LOADED) {
-        e->with_prev = encode(e, &e->prev);
-        return 0;
-    }
-    struct backend_record record;
-    int err = backend_record_get(s->opts.backend, e->prev_rev, &record);
     if (err == ERR_NOT_FOUND) {
         /* The previous value was compacted after the event was read. */
         e->prev_state = WATCH_PREV_NONE;
         return 0;
     }
     if (err == 0) {
-        e->with_prev = encode(e, &record.value);
-        backend_record_release(&record);
+        e->with_prev = encode(e, &record->value);
+        backend_record_release(record);
     }
     return err;
 }
@@ -107,11 +102,10 @@ static int prev_encode(const struct mvcc_store *s, struct watch_event *e)
 int watch_event_encoded(const struct mvcc_store *s, struct watch_event *e, bool wants_prev,
                         struct rcbuf **out)
 {
-    if (wants_prev && e->prev_state == WATCH_PREV_UNKNOWN) {
-        prev_find(s, e);
-    }
-    if (wants_prev && e->with_prev == NULL && e->prev_state != WATCH_PREV_NONE) {
-        int err = prev_encode(s, e);
+    if (wants_prev && watch_event_needs_prev(s, e)) {
+        struct backend_record record;
+        int err = watch_event_set_prev(e, backend_record_get(s->opts.backend, e->prev_rev, &record),
+                                       &record);
         if (err != 0) {
             return err;
         }

@@ -8,7 +8,8 @@
  * waited longest.
  *
  * A chunk comes from the write buffer, or from a backend view through a job. A second job reads
- * uncached previous values. The chunk is then matched again, because the watchers may have changed.
+ * the previous values: all of them for a chunk from the file, where a thousand reads would stall the
+ * event loop, and otherwise the uncached ones. The chunk is then matched again, because the watchers may have changed.
  *
  * Invariants:
  * - C1: a chunk holds all events of the revisions [from, to].
@@ -96,32 +97,18 @@ static int write_buffer_read(struct watchable_store *ws)
 
 static int prev_read(struct watch_job *j)
 {
-    struct watch_chunk *c = j->chunk;
+    struct watch_events *es = &j->chunk->events;
+    int err = 0;
     ensure(j->view != NULL);
-    for (size_t i = 0; i < c->events.len; i++) {
-        struct watch_event *e = &c->events.items[i];
-        if (e->prev_state != WATCH_PREV_UNREAD || e->with_prev != NULL) {
-            continue;
-        }
-        struct backend_record record;
-        int err = backend_view_record_get(j->view, e->prev_rev, &record);
-        if (err != 0 && err != ERR_NOT_FOUND) {
-            return err;
-        }
-        if (err == 0) {
-            uint8_t *p = arena_try_alloc(&c->bytes, record.value.len);
-            if (p != NULL) {
-                memcpy(p, record.value.data, record.value.len);
-                e->prev = slice_make(p, record.value.len);
-                e->prev_state = WATCH_PREV_LOADED;
-            }
-            backend_record_release(&record);
-            if (p == NULL) {
-                return ERR_NOMEM;
-            }
+    for (size_t i = 0; err == 0 && i < es->len; i++) {
+        struct watch_event *e = &es->items[i];
+        if (e->prev_state == WATCH_PREV_LOCATED && e->with_prev == NULL) {
+            struct backend_record record;
+            err = watch_event_set_prev(e, backend_view_record_get(j->view, e->prev_rev, &record),
+                                       &record);
         }
     }
-    return 0;
+    return err;
 }
 
 void watch_job_run(struct watch_job *j)
@@ -283,7 +270,7 @@ static struct watcher *active_prune(struct watchable_store *ws)
 }
 
 /* Encodes the matched events that need prev_kv. Returns ERR_COLD, before any delivery, if a
- * previous value is not cached. */
+ * job must read a previous value. */
 static int chunk_encode(struct watchable_store *ws)
 {
     int result = 0;
@@ -294,9 +281,11 @@ static int chunk_encode(struct watchable_store *ws)
             continue;
         }
         for (uint32_t r = w->batch_first; r != UINT32_MAX; r = ws->refs[r].next) {
+            struct watch_event *e = &ws->chunk.events.items[ws->refs[r].event];
             struct rcbuf *b;
-            int err = watch_event_encoded(ws->store, &ws->chunk.events.items[ws->refs[r].event],
-                                          true, &b);
+            int err = ws->chunk.is_from_file && watch_event_needs_prev(ws->store, e)
+                          ? ERR_COLD
+                          : watch_event_encoded(ws->store, e, true, &b);
             if (err != 0 && err != ERR_COLD) {
                 return err;
             }
@@ -405,7 +394,8 @@ static int chunk_read(struct watchable_store *ws, struct watcher *w)
     watch_chunk_clear(&ws->chunk);
     ws->chunk.from = from;
     ws->chunk.to = from < multistep_rev && multistep_rev <= ws->rev ? multistep_rev - 1 : ws->rev;
-    if (from < buffered_from) {
+    ws->chunk.is_from_file = from < buffered_from;
+    if (ws->chunk.is_from_file) {
         ws->chunk.to = buffered_from <= ws->chunk.to ? buffered_from - 1 : ws->chunk.to;
         job_request(ws, WATCH_JOB_SCAN);
         return 0;

@@ -35,8 +35,8 @@
 #include "mvcc/internal.h"
 #include "mvcc/watch.h"
 
-/* An event's previous value: not looked up yet, absent, located at prev_rev, or read by a job. */
-enum watch_prev { WATCH_PREV_UNKNOWN, WATCH_PREV_NONE, WATCH_PREV_UNREAD, WATCH_PREV_LOADED };
+/* An event's previous value: not looked up yet, absent, or located at prev_rev. */
+enum watch_prev { WATCH_PREV_UNKNOWN, WATCH_PREV_NONE, WATCH_PREV_LOCATED };
 
 struct watch_event {
     struct backend_rev rev;
@@ -45,7 +45,6 @@ struct watch_event {
     bool is_create;
     enum watch_prev prev_state;
     struct backend_rev prev_rev;
-    struct slice prev;       /* set if WATCH_PREV_LOADED; in the chunk's arena */
     struct rcbuf *plain;     /* encoded without prev_kv; NULL until needed */
     struct rcbuf *with_prev; /* encoded with prev_kv; NULL until needed */
 };
@@ -69,14 +68,15 @@ struct watch_block {
 /* The events of consecutive whole revisions. */
 struct watch_chunk {
     int64_t from;
-    int64_t to; /* the chunk covers revisions [from, to] */
+    int64_t to;        /* the chunk covers revisions [from, to] */
+    bool is_from_file; /* so are the previous values, which only a job reads then */
     struct watch_events events;
     struct watch_block *blocks; /* large chunks only; the blocks cover all events */
     size_t block_count;
     struct arena bytes;
 };
 
-/* SCAN reads a chunk from the file. PREV reads the previous values that are not cached. */
+/* SCAN reads a chunk from the file. PREV reads previous values and encodes their events. */
 enum watch_job_kind { WATCH_JOB_SCAN, WATCH_JOB_PREV };
 
 struct watch_job {
@@ -155,6 +155,13 @@ void watch_events_deinit(struct watch_events *es);
  * ERR_COLD if the previous value is not cached, or with ERR_CORRUPT. */
 MUST_USE int watch_event_encoded(const struct mvcc_store *s, struct watch_event *e, bool wants_prev,
                                  struct rcbuf **out);
+
+/* Locates the event's previous value in the index. Returns true if it has one that is not yet
+ * encoded. */
+bool watch_event_needs_prev(const struct mvcc_store *s, struct watch_event *e);
+/* Encodes the event with `record`, and releases that. `err` is the result of reading it, which is
+ * returned unless the value has been compacted. Thread: the one that owns the event. */
+MUST_USE int watch_event_set_prev(struct watch_event *e, int err, struct backend_record *record);
 
 /* Encodes the event without prev_kv. The caller owns the reference. */
 struct rcbuf *watch_event_plain(const struct watch_event *e);
