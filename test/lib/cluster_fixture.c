@@ -91,6 +91,7 @@ static void on_send_snapshot(void *arg, const struct driver_snapshot *s)
     struct cluster_fixture *f = m->fixture;
     struct packet *p = packet_new(m, s->message);
     p->is_snapshot = true;
+    p->due_ms += f->snapshot_ms;
     p->snapshot.meta = *s->meta;
     buf_append_slice(&p->v2_json, s->v2_json);
     struct bolt_tx *tx = backend_view_tx(s->view);

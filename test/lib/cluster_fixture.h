@@ -65,6 +65,7 @@ struct cluster_fixture {
     bool is_active[CF_MEMBERS_MAX][CF_MEMBERS_MAX];
     uint32_t drop_per_1000;
     uint64_t delay_max_ms; /* at least 1; larger values reorder messages */
+    uint64_t snapshot_ms;  /* additional time that a snapshot takes */
     struct list packets;
     uint64_t messages; /* messages delivered */
 };

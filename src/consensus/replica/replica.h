@@ -86,6 +86,7 @@ struct replica_append {
 struct replica_save {
     struct raft_snapshot_meta meta;
     struct buf v2_json;
+    bool keeps_log; /* a follower still needs older entries, so the WAL must not be released */
 };
 
 struct replica_work {
@@ -196,8 +197,9 @@ bool replica_should_save(const struct replica *r, raft_index applied);
  * are kept after it. */
 void replica_force_save(struct replica *r, bool compact_all);
 /* Starts a snapshot at (`applied`, `term`). Takes over the contents of `v2_json`. Requires
- * replica_should_save(). */
-void replica_save_begin(struct replica *r, raft_index applied, raft_term term, struct buf *v2_json);
+ * replica_should_save(). With `is_log_held` it compacts nothing, unless `compact_all` was requested. */
+void replica_save_begin(struct replica *r, raft_index applied, raft_term term, struct buf *v2_json,
+                        bool is_log_held);
 /* Reports that the database file contains all entries up to `db_index`. Releases a waiting snapshot
  * for writing once its index is reached. After replica_stop() it discards that snapshot instead. */
 void replica_save_step(struct replica *r, raft_index db_index);

@@ -67,7 +67,8 @@ void replica_force_save(struct replica *r, bool compact_all)
     r->snapshots.compact_all = r->snapshots.compact_all || compact_all;
 }
 
-void replica_save_begin(struct replica *r, raft_index applied, raft_term term, struct buf *v2_json)
+void replica_save_begin(struct replica *r, raft_index applied, raft_term term, struct buf *v2_json,
+                        bool is_log_held)
 {
     struct replica_save *save = mem_zalloc(sizeof(*save));
     ensure(r->snapshots.stage == REPLICA_SAVE_NONE);
@@ -78,6 +79,7 @@ void replica_save_begin(struct replica *r, raft_index applied, raft_term term, s
     save->meta.index = applied;
     save->meta.term = term;
     save->meta.conf = r->conf;
+    save->keeps_log = is_log_held && !r->snapshots.compact_all;
     save->v2_json = *v2_json;
     *v2_json = BUF_INIT;
     r->snapshots.save = save;
@@ -149,7 +151,9 @@ void replica_saved(struct replica *r, struct replica_save *save, int err)
         struct raft_snapshot snapshot = {.meta = save->meta};
         s->index = save->meta.index;
         raft_set_snapshot(r->raft, &snapshot);
-        compact_log(r);
+        if (!save->keeps_log) {
+            compact_log(r);
+        }
     }
     save_free(save);
 }

@@ -211,6 +211,8 @@ struct core_sends {
         uint64_t to;       /* peer ID; 0: unused slot */
         unsigned failures; /* consecutive */
         uint64_t retry_ms;
+        uint64_t begin_ms;    /* start of its last transfer */
+        uint64_t catch_up_ms; /* until then, the log is not compacted while it lags */
     } backoffs[2 * RAFT_MEMBERS_MAX];
 };
 

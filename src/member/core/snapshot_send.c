@@ -11,7 +11,9 @@
  *
  * Invariants:
  * - T1 At most CORE_SENDS_MAX snapshots are past the waiting stage.
- * - T2 The log is not compacted during a transfer or for CORE_SEND_HOLD_MS after a successful one.
+ * - T2 The log is not compacted during a transfer, for CORE_SEND_HOLD_MS after a successful one, and
+ *   then while its recipient lags, for up to CATCH_UP_FACTOR times the duration of the transfer.
+ *   Otherwise a large database would be sent again and again under load. A full disk overrides this.
  * - T3 After a failure, the next snapshot for that follower waits with exponential backoff.
  * - T4 No snapshot is started while the data is diverged or disputed.
  */
@@ -21,6 +23,10 @@
 #include "core/internal.h"
 
 enum { RETRY_FIRST_MS = 200, RETRY_MAX_MS = 10000 };
+
+/* Enough for a follower that opens the database as fast as it received it, and then applies entries
+ * 25 % faster than they arrive. */
+enum { CATCH_UP_FACTOR = 10 };
 
 /* ---- snapshots for peers ---- */
 
@@ -156,6 +162,7 @@ void core_sends_run(struct core *c)
         } else if (state_machine_poll_index_durable(c->machine, s->wait_index)) {
             list_remove(n);
             c->sends.running++;
+            backoff_of(c, s->to)->begin_ms = c->now_ms;
             struct core_job *job = core_job_push(c, CORE_JOB_SNAPSHOT_META, NULL);
             ensure(s->view == NULL);
             s->view = state_machine_view(c->machine);
@@ -189,6 +196,9 @@ void core_send_status(struct core *c, uint64_t to, bool has_failed)
     }
     if (!has_failed) {
         c->sends.hold_ms = c->now_ms + CORE_SEND_HOLD_MS;
+        struct core_send_backoff *b = backoff_of(c, to);
+        uint64_t took_ms = b->begin_ms != 0 ? c->now_ms - b->begin_ms : 0;
+        b->catch_up_ms = c->sends.hold_ms + CATCH_UP_FACTOR * took_ms;
     }
     send_report(c, to, has_failed);
 }
@@ -210,9 +220,29 @@ void core_sends_collect(struct core *c, struct core_ready *out)
 }
 
 /* The receiver of a snapshot needs the entries that follow it (T2). */
+/* Returns true if the recipient of a recent snapshot needs more entries than a compaction leaves. */
+static bool is_catching_up(const struct core *c, const struct raft_member_status *peer)
+{
+    for (size_t i = 0; i < ARRAY_LEN(c->sends.backoffs); i++) {
+        const struct core_send_backoff *b = &c->sends.backoffs[i];
+        if (b->to == peer->id && c->now_ms < b->catch_up_ms) {
+            return peer->match + c->config.replica.snapshot_catchup <
+                   state_machine_applied(c->machine);
+        }
+    }
+    return false;
+}
+
 bool core_is_log_held(const struct core *c)
 {
-    return c->sends.running > 0 || core_wants_sends(c) || c->now_ms < c->sends.hold_ms;
+    struct raft_member_status peers[2 * RAFT_MEMBERS_MAX];
+    size_t count =
+        replica_is_leader(c->replica) ? replica_progress(c->replica, peers, ARRAY_LEN(peers)) : 0;
+    bool is_held = c->sends.running > 0 || core_wants_sends(c) || c->now_ms < c->sends.hold_ms;
+    for (size_t i = 0; i < count && !is_held; i++) {
+        is_held = is_catching_up(c, &peers[i]);
+    }
+    return is_held && !c->is_short_of_space;
 }
 
 /* ---- old entries ---- */

@@ -129,7 +129,9 @@ static int log_save(struct driver *d, const struct replica_save *s)
         err = wal_append_snapshot(d->wal, &s->meta);
     }
     if (err == 0) {
-        wal_release_to(d->wal, s->meta.index);
+        if (!s->keeps_log) {
+            wal_release_to(d->wal, s->meta.index);
+        }
         err = snap_release_dbs(d->env->disk, d->snap_dir, s->meta.index);
     }
     return err;

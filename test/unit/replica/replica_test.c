@@ -89,7 +89,7 @@ static void save_maybe(struct node *n)
     if (replica_should_save(n->replica, n->applied)) {
         struct buf json = BUF_INIT;
         buf_append_cstr(&json, "{}");
-        replica_save_begin(n->replica, n->applied, n->applied_term, &json);
+        replica_save_begin(n->replica, n->applied, n->applied_term, &json, false);
     }
     replica_save_step(n->replica, n->applied);
 }
