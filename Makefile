@@ -230,6 +230,11 @@ size: all whole
 	@tools/deps.sh build bench
 	@python3 test/bench/large_store.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
 
+## sustained      run 13,000 updates/s on three members for 30 minutes, with watchers, a backup and a replacement (ARGS="--rate 9000")
+.PHONY: sustained
+sustained: all whole
+	@python3 test/bench/sustained_load.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
+
 ## failover       compare with etcd how clients are affected when the leader is killed, partitioned, stopped or moved (ARGS="--runs 50")
 failover: all
 	@tools/deps.sh build cluster

@@ -8,7 +8,11 @@
  * the due time. That avoids coordinated omission and shows how a server stall affects independent
  * clients.
  *
- * Prints one line of JSON. Exits with 1 if any response was an error or failed validation.
+ * --watchers adds connections that watch the prefix with prev_kv. Each must receive one event per
+ * request, so use it with a workload of single writes.
+ *
+ * Prints one line of JSON, and with --progress another one before it for every second. Exits with 1
+ * if any response was an error or failed validation.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -19,6 +23,7 @@
 #include <time.h>
 
 #include "load_conn.h"
+#include "load_count.h"
 #include "load_hist.h"
 #include "load_op.h"
 #include "load_util.h"
@@ -28,14 +33,20 @@ enum { REQUEST_SIZE_MARGIN = 64 };
 
 enum { ENDPOINTS_MAX = 16, CONNECTIONS_MAX = 1024, EVENTS_MAX = 64, POLL_TIMEOUT_NS = 1000000000 };
 
+enum { WATCHERS_MAX = 64, NS_PER_S = 1000000000 };
+
+/* Fields of a WatchResponse. */
+enum { FIELD_CREATED = 3, FIELD_CANCELED = 4, FIELD_EVENTS = 11 };
+
 struct load {
     const struct load_op *op;
     struct load_ops ops;
-    struct load_conn *conns;
+    struct load_conn *conns; /* `connections` for the requests, then one per watcher */
     char *endpoints[ENDPOINTS_MAX];
     unsigned endpoint_count;
     unsigned connections;
     unsigned streams;
+    unsigned watchers;
     double secs;
     uint64_t count; /* requests to send; 0 to run for `secs` */
     double rate;    /* requests per second; 0 for a closed loop */
@@ -52,7 +63,48 @@ struct load {
     int epoll_fd;
     const char *ca, *cert, *key; /* `ca` is NULL without TLS */
     struct load_hist hist;
+    struct load_count watch_counts[WATCHERS_MAX];
+    bool shows_progress;
+    uint64_t progress_ns;           /* time of the last progress line */
+    struct load_hist progress_hist; /* latencies since then */
 };
+
+/* ---- watchers ---- */
+
+/* Returns how often the watcher that has received it least has received a field. */
+static uint64_t watched_min(const struct load *l, unsigned field)
+{
+    uint64_t min = UINT64_MAX;
+    for (unsigned i = 0; i < l->watchers; i++) {
+        min = u64_min(min, l->watch_counts[i].fields[field]);
+    }
+    return min;
+}
+
+/* Returns the number of acknowledged writes whose event the slowest watcher lacks. */
+static uint64_t watch_lag(const struct load *l)
+{
+    uint64_t written = l->done - l->errors;
+    return written - u64_min(written, watched_min(l, FIELD_EVENTS));
+}
+
+static void on_watch_data(struct load_conn *c, struct load_slot *s, struct slice data)
+{
+    struct load *l = c->arg;
+    struct load_count *n = &l->watch_counts[s->number];
+    load_count_feed(n, data);
+    if (n->fields[FIELD_CANCELED] > 0 || n->fields[FIELD_EVENTS] > l->started) {
+        load_die("a watch was canceled or received too many events: %" PRIu64 " for %" PRIu64
+                 " requests",
+                 n->fields[FIELD_EVENTS], l->started);
+    }
+}
+
+static void on_watch_end(struct load_conn *c, struct load_slot *s)
+{
+    (void)s;
+    load_die("a watch stream ended: %s", c->grpc_message);
+}
 
 /* ---- requests ---- */
 
@@ -109,6 +161,7 @@ static void on_reply(struct load_conn *c, struct load_slot *s)
     l->in_flight--;
     l->done++;
     load_hist_add(&l->hist, l->now_ns - s->sent_ns);
+    load_hist_add(&l->progress_hist, l->now_ns - s->sent_ns);
     bool is_valid = s->is_ok && (l->op->check == NULL || l->op->check(&l->ops, s));
     if (!is_valid) {
         l->errors++;
@@ -125,9 +178,22 @@ static void on_reply(struct load_conn *c, struct load_slot *s)
 
 /* ---- event loop ---- */
 
+static void open_watcher(struct load *l, unsigned number, SSL_CTX *tls)
+{
+    struct load_conn *c = &l->conns[l->connections + number];
+    *c = (struct load_conn){
+        .paths = load_op_paths, .on_reply = on_watch_end, .on_data = on_watch_data, .arg = l};
+    load_conn_open(c, l->endpoints[number % l->endpoint_count], tls, 1, number);
+    load_conn_watch(c, l->epoll_fd, EPOLL_CTL_ADD, false);
+    load_conn_open_stream(c, &c->slots[0], load_op_build_watch(&l->ops));
+    load_conn_send_more(c, &c->slots[0], buf_slice(&l->ops.message));
+    c->open_count = 1;
+    load_conn_push(c, l->epoll_fd, false);
+}
+
 static void open_all(struct load *l)
 {
-    l->conns = mem_zalloc(l->connections * sizeof(l->conns[0]));
+    l->conns = mem_zalloc((l->connections + l->watchers) * sizeof(l->conns[0]));
     SSL_CTX *tls = l->ca != NULL ? load_tls_create(l->ca, l->cert, l->key) : NULL;
     for (unsigned i = 0; i < l->connections; i++) {
         struct load_conn *c = &l->conns[i];
@@ -137,12 +203,15 @@ static void open_all(struct load *l)
         load_conn_open(c, l->endpoints[i % l->endpoint_count], tls, l->streams, i * l->streams);
         load_conn_watch(c, l->epoll_fd, EPOLL_CTL_ADD, false);
     }
+    for (unsigned i = 0; i < l->watchers; i++) {
+        open_watcher(l, i, tls);
+    }
     SSL_CTX_free(tls); /* the connections keep their own references */
 }
 
 static void begin_all(struct load *l)
 {
-    l->begin_ns = l->now_ns = load_clock_ns(CLOCK_MONOTONIC);
+    l->begin_ns = l->progress_ns = l->now_ns = load_clock_ns(CLOCK_MONOTONIC);
     l->stop_ns = l->begin_ns + (uint64_t)(l->secs * 1e9);
     for (unsigned i = 0; i < l->connections; i++) {
         struct load_conn *c = &l->conns[i];
@@ -154,7 +223,9 @@ static void begin_all(struct load *l)
 static int wait_for_events(const struct load *l, struct epoll_event *events)
 {
     uint64_t now = load_clock_ns(CLOCK_MONOTONIC), due = due_ns(l);
-    uint64_t ns = l->rate > 0 && !is_finished(l) ? (due > now ? due - now : 0) : POLL_TIMEOUT_NS;
+    bool has_idle_stream = l->in_flight < (uint64_t)l->connections * l->streams;
+    uint64_t ns = l->rate > 0 && !is_finished(l) && has_idle_stream ? (due > now ? due - now : 0)
+                                                                    : POLL_TIMEOUT_NS;
     const struct timespec t = {(time_t)(ns / 1000000000), (long)(ns % 1000000000)};
     int n = epoll_pwait2(l->epoll_fd, events, EVENTS_MAX, &t, NULL);
     if (n < 0 && errno != EINTR) {
@@ -174,22 +245,47 @@ static void start_due(struct load *l)
     }
 }
 
+static void poll_once(struct load *l)
+{
+    struct epoll_event events[EVENTS_MAX];
+    int n = wait_for_events(l, events);
+    l->now_ns = load_clock_ns(CLOCK_MONOTONIC);
+    for (int i = 0; i < n; i++) {
+        struct load_conn *c = events[i].data.ptr;
+        load_conn_read(c);
+        if (c->open_count < c->slot_count) {
+            start_idle(l, c);
+        }
+        load_conn_push(c, l->epoll_fd, (events[i].events & EPOLLOUT) != 0);
+    }
+}
+
+static void report_progress(struct load *l)
+{
+    struct load_hist *h = &l->progress_hist;
+    printf("{\"secs\": %.3f, \"ops\": %" PRIu64 ", \"errors\": %" PRIu64 ", \"p50_us\": %.1f,"
+           " \"p99_us\": %.1f, \"max_us\": %.1f, \"watch_lag\": %" PRIu64 "}\n",
+           (double)(l->now_ns - l->begin_ns) / 1e9, l->done, l->errors,
+           (double)load_hist_quantile(h, 0.5) / 1e3, (double)load_hist_quantile(h, 0.99) / 1e3,
+           (double)h->max / 1e3, watch_lag(l));
+    (void)fflush(stdout);
+    memset(h, 0, sizeof(*h));
+    l->progress_ns = l->now_ns;
+}
+
 static void run(struct load *l)
 {
-    while (l->in_flight > 0 || (l->rate > 0 && !is_finished(l))) {
-        struct epoll_event events[EVENTS_MAX];
-        int n = wait_for_events(l, events);
-        l->now_ns = load_clock_ns(CLOCK_MONOTONIC);
-        for (int i = 0; i < n; i++) {
-            struct load_conn *c = events[i].data.ptr;
-            load_conn_read(c);
-            if (c->open_count < c->slot_count) {
-                start_idle(l, c);
-            }
-            load_conn_push(c, l->epoll_fd, (events[i].events & EPOLLOUT) != 0);
-        }
+    while (watched_min(l, FIELD_CREATED) == 0) {
+        poll_once(l); /* sends no request, because stop_ns is still 0 */
+    }
+    begin_all(l);
+    while (l->in_flight > 0 || (l->rate > 0 && !is_finished(l)) || watch_lag(l) > 0) {
+        poll_once(l);
         if (l->rate > 0) {
             start_due(l);
+        }
+        if (l->shows_progress && l->now_ns >= l->progress_ns + NS_PER_S) {
+            report_progress(l);
         }
     }
 }
@@ -227,10 +323,11 @@ static void endpoints_parse(struct load *l, char *text)
 static const char usage[] =
     "usage: cairn_load --endpoints 127.0.0.1:2379[,...] --op OP [--connections 20] [--streams 20]\n"
     "         [--secs 2 [--rate N] | --count N] [--keys 10000] [--value 256] [--prefix key/]\n"
-    "         [--limit 1000] [--batch 50] [--first 0] [--seed 1]\n"
+    "         [--limit 1000] [--batch 50] [--first 0] [--seed 1] [--watchers 0] [--progress]\n"
     "         [--cacert FILE [--cert FILE --key FILE]]\n"
     "Generates load on etcd or Cairn, checks every response, and prints JSON.\n"
     "Reads and deletes need existing keys: run --op fill --count KEYS/BATCH first.\n"
+    "kube creates KEYS leases and KEYS pods, which must not exist, and then updates them.\n"
     "OP:";
 
 _Noreturn static void help(void)
@@ -258,6 +355,8 @@ static const struct option options[] = {
     {"batch", required_argument, NULL, 'b'},
     {"first", required_argument, NULL, 'f'},
     {"seed", required_argument, NULL, 'r'},
+    {"watchers", required_argument, NULL, 'w'},
+    {"progress", no_argument, NULL, 'P'},
     {"cacert", required_argument, NULL, 'A'},
     {"cert", required_argument, NULL, 'C'},
     {"key", required_argument, NULL, 'K'},
@@ -283,6 +382,8 @@ static void option_set(struct load *l, int which, char *text)
     case 'b': l->ops.batch = number; break;
     case 'f': l->ops.next = number; break;
     case 'r': l->seed = number; break;
+    case 'w': l->watchers = (unsigned)number; break;
+    case 'P': l->shows_progress = true; break;
     case 'A': l->ca = text; break;
     case 'C': l->cert = text; break;
     case 'K': l->key = text; break;
@@ -306,6 +407,12 @@ static void options_parse(struct load *l, int argc, char **argv)
         l->streams > LOAD_STREAMS_MAX) {
         load_die("--connections is 1 to %d, --streams 1 to %d", CONNECTIONS_MAX, LOAD_STREAMS_MAX);
     }
+    if (l->watchers > 0 && (l->watchers > WATCHERS_MAX || l->count != 0 || l->ops.prefix[0] == 0)) {
+        load_die("--watchers is at most %d, and needs --secs and a prefix", WATCHERS_MAX);
+    }
+    if (l->op == load_op_find("kube") && l->ops.keys < (uint64_t)l->connections * l->streams) {
+        load_die("kube needs at least one key per stream");
+    }
 }
 
 int main(int argc, char **argv)
@@ -317,13 +424,12 @@ int main(int argc, char **argv)
     l.ops = (struct load_ops){
         .prefix = "key/", .keys = 10000, .limit = 1000, .batch = 50, .value_bytes = 256};
     options_parse(&l, argc, argv);
-    load_ops_init(&l.ops, l.seed);
+    load_ops_init(&l.ops, l.op, l.seed);
     l.epoll_fd = epoll_create1(EPOLL_CLOEXEC);
     open_all(&l);
-    begin_all(&l);
     run(&l);
     report(&l);
-    for (unsigned i = 0; i < l.connections; i++) {
+    for (unsigned i = 0; i < l.connections + l.watchers; i++) {
         load_conn_close(&l.conns[i]);
     }
     mem_free(l.conns);

@@ -4,18 +4,22 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "load_util.h"
 
 enum { VALUES_BYTES = 1 << 20, VALUE_BYTES_MAX = 8192, KEY_BYTES_MAX = 64 };
 
-enum path { PATH_PUT, PATH_RANGE, PATH_TXN, PATH_DELETE };
+/* The objects of "kube", as in kube_load/main.go. One update in POD_SHARE is a pod's. */
+enum { LEASE_BYTES = 500, POD_BYTES = 5 << 10, POD_SHARE = 5 };
+#define REVISION_IN_FLIGHT UINT64_MAX
+
+enum path { PATH_PUT, PATH_RANGE, PATH_TXN, PATH_DELETE, PATH_WATCH };
 
 const char *const load_op_paths[] = {
-    [PATH_PUT] = "/etcdserverpb.KV/Put",
-    [PATH_RANGE] = "/etcdserverpb.KV/Range",
-    [PATH_TXN] = "/etcdserverpb.KV/Txn",
-    [PATH_DELETE] = "/etcdserverpb.KV/DeleteRange",
+    [PATH_PUT] = "/etcdserverpb.KV/Put",        [PATH_RANGE] = "/etcdserverpb.KV/Range",
+    [PATH_TXN] = "/etcdserverpb.KV/Txn",        [PATH_DELETE] = "/etcdserverpb.KV/DeleteRange",
+    [PATH_WATCH] = "/etcdserverpb.Watch/Watch",
 };
 
 /* ---- keys, values and response parsing ---- */
@@ -126,22 +130,27 @@ static bool check_list(struct load_ops *o, struct load_slot *s)
     return s->reply_bytes > o->limit * o->value_bytes;
 }
 
-/* Builds a compare-and-swap: a put that is conditional on the mod_revision of this stream's last
- * write. Each stream has its own key. */
-static unsigned build_txn(struct load_ops *o, struct load_slot *s)
+/* Builds a put that is conditional on the key's mod_revision. */
+static void build_guarded_put(struct load_ops *o, struct slice key, uint64_t revision)
 {
-    struct key k;
-    struct slice key = key_at(o, s->number % o->keys, &k);
     buf_clear(&o->inner);
     load_put_number(&o->inner, 2, 2); /* target MOD; result EQUAL is 0 */
     load_put_bytes(&o->inner, 3, key);
-    load_put_number(&o->inner, 6, s->user_data);
+    load_put_number(&o->inner, 6, revision);
     load_put_bytes(&o->message, 1, buf_slice(&o->inner));
     buf_clear(&o->op);
     build_put_of(o, &o->op, key);
     buf_clear(&o->inner);
     load_put_bytes(&o->inner, 2, buf_slice(&o->op));
     load_put_bytes(&o->message, 2, buf_slice(&o->inner));
+}
+
+/* Builds a compare-and-swap on the revision of this stream's last write. Each stream has its own
+ * key. */
+static unsigned build_txn(struct load_ops *o, struct load_slot *s)
+{
+    struct key k;
+    build_guarded_put(o, key_at(o, s->number % o->keys, &k), s->user_data);
     return PATH_TXN;
 }
 
@@ -149,6 +158,46 @@ static bool check_txn(struct load_ops *o, struct load_slot *s)
 {
     (void)o;
     s->user_data = reply_revision(s);
+    return byte_after_header(s) == 2 << 3; /* tag of the field `succeeded` */
+}
+
+/* Returns an object without a request in flight. Those from 0 are leases, and those from o->keys
+ * are pods. The first requests create all of them, in scattered order. */
+static uint64_t kube_object(struct load_ops *o)
+{
+    const uint64_t large_prime = 2654435761;
+    if (o->next < 2 * o->keys) {
+        return o->next++ * large_prime % (2 * o->keys);
+    }
+    for (;;) { /* ends, because there are more keys than streams */
+        bool is_pod = prng_below(&o->prng, POD_SHARE) == 0;
+        uint64_t object = prng_below(&o->prng, o->keys) + (is_pod ? o->keys : 0);
+        if (o->revisions[object] != REVISION_IN_FLIGHT) {
+            return object;
+        }
+    }
+}
+
+/* Builds kube-apiserver's update: a put if the object is unchanged, and otherwise a read. */
+static unsigned build_kube(struct load_ops *o, struct load_slot *s)
+{
+    struct key k;
+    uint64_t object = s->user_data = kube_object(o);
+    struct slice key = key_at(o, object, &k);
+    o->value_bytes = object < o->keys ? LEASE_BYTES : POD_BYTES;
+    build_guarded_put(o, key, o->revisions[object]);
+    o->revisions[object] = REVISION_IN_FLIGHT;
+    buf_clear(&o->op);
+    load_put_bytes(&o->op, 1, key);
+    buf_clear(&o->inner);
+    load_put_bytes(&o->inner, 1, buf_slice(&o->op));
+    load_put_bytes(&o->message, 3, buf_slice(&o->inner));
+    return PATH_TXN;
+}
+
+static bool check_kube(struct load_ops *o, struct load_slot *s)
+{
+    o->revisions[s->user_data] = reply_revision(s);
     return byte_after_header(s) == 2 << 3; /* tag of the field `succeeded` */
 }
 
@@ -203,6 +252,7 @@ static const struct load_op ops[] = {
     {"get-serializable", build_get_serializable, check_get},
     {"list", build_list, check_list},
     {"txn", build_txn, check_txn},
+    {"kube", build_kube, check_kube},
     {"delete", build_delete, check_delete},
     {"mixed", build_mixed, NULL},
     {"fill", build_fill, NULL},
@@ -223,9 +273,44 @@ const struct load_op *load_op_find(const char *name)
     return NULL;
 }
 
+unsigned load_op_build_watch(struct load_ops *o)
+{
+    struct key end;
+    struct slice prefix = slice_cstr(o->prefix);
+    memcpy(end.text, prefix.data, prefix.len);
+    end.text[prefix.len - 1]++;
+    buf_clear(&o->inner);
+    load_put_bytes(&o->inner, 1, prefix);
+    load_put_bytes(&o->inner, 2, slice_make(end.text, prefix.len));
+    load_put_number(&o->inner, 6, 1); /* prev_kv */
+    buf_clear(&o->message);
+    load_put_bytes(&o->message, 1, buf_slice(&o->inner));
+    return PATH_WATCH;
+}
+
 /* ---- lifecycle ---- */
 
-void load_ops_init(struct load_ops *o, uint64_t seed)
+/* Fills the values with field names and short random values. Like Kubernetes objects, they
+ * compress to about a third. */
+static void values_make_text(struct load_ops *o)
+{
+    static const char *const names[] = {"name",
+                                        "namespace",
+                                        "uid",
+                                        "image",
+                                        "containerPort",
+                                        "mountPath",
+                                        "lastTransitionTime",
+                                        "manager",
+                                        "app.kubernetes.io/instance"};
+    for (size_t at = 0; at < VALUES_BYTES;) {
+        at += (size_t)snprintf(
+            (char *)o->values + at, VALUES_BYTES - at, "\"%s\":\"kube-system-%06x\",",
+            names[prng_below(&o->prng, ARRAY_LEN(names))], (unsigned)prng_below(&o->prng, 1 << 24));
+    }
+}
+
+void load_ops_init(struct load_ops *o, const struct load_op *op, uint64_t seed)
 {
     if (o->value_bytes > VALUE_BYTES_MAX || strlen(o->prefix) + 11 > KEY_BYTES_MAX) {
         load_die("values have at most %d bytes, prefixes %d", VALUE_BYTES_MAX, KEY_BYTES_MAX - 11);
@@ -235,11 +320,16 @@ void load_ops_init(struct load_ops *o, uint64_t seed)
     for (size_t i = 0; i < VALUES_BYTES; i += 8) {
         store_le64(o->values + i, prng_next(&o->prng));
     }
+    if (op->build == build_kube) {
+        o->revisions = mem_zalloc(2 * o->keys * sizeof(o->revisions[0]));
+        values_make_text(o);
+    }
 }
 
 void load_ops_deinit(struct load_ops *o)
 {
     mem_free(o->values);
+    mem_free(o->revisions);
     buf_deinit(&o->message);
     buf_deinit(&o->inner);
     buf_deinit(&o->op);

@@ -1,5 +1,5 @@
 # The load generator of `make bench`. bench.py uses it and h2load.
-executable('cairn_load', files('load.c', 'load_conn.c', 'load_hist.c', 'load_op.c'),
+executable('cairn_load', files('load.c', 'load_conn.c', 'load_count.c', 'load_hist.c', 'load_op.c'),
   include_directories: inc, dependencies: [base_dep, nghttp2_dep, ssl_dep, crypto_dep])
 # The load generator for watches and leases.
 executable('cairn_load_watch', files('load_watch.c', 'load_count.c', 'load_conn.c', 'load_hist.c'),
