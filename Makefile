@@ -225,7 +225,7 @@ instructions: all
 	@tools/deps.sh build bench
 	@python3 test/bench/instructions.py --build $(BUILD) $(ARGS)
 
-## size           measure startup, memory and maintenance with 1, 10 and 100 million keys and with 100 GB (ARGS="--sizes 1M,10M")
+## size           measure startup, memory and maintenance with 1, 10 and 100 million keys and with 30 and 100 GB (ARGS="--sizes 1M,10M")
 size: all whole
 	@tools/deps.sh build bench
 	@python3 test/bench/large_store.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)

@@ -2,12 +2,15 @@
  *
  * cairn_fill_db: bulk-loads keys into the database of a stopped member.
  *
- * usage: cairn_fill_db --db FILE --keys N --value BYTES [--prefix key/] [--sparse]
+ * usage: cairn_fill_db --db FILE --keys N --value BYTES [--prefix key/] [--sparse | --kube]
  *
  * Writing 100 million keys through the WAL would take an hour and twice the disk space. This tool
  * appends the records directly, one revision each, in the backend's format, so that the member
  * loads them like its own. With --sparse, values are zeros, and all-zero blocks past the end of the
  * file are not written. A 100 GB file then occupies about 1 GB.
+ *
+ * With --kube, the values are compressible text, and the keys are written in scattered order, so that
+ * a list reads from all over the file.
  */
 #include <getopt.h>
 #include <stdio.h>
@@ -18,11 +21,13 @@
 #include "base/arena.h"
 #include "base/log.h"
 #include "base/prng.h"
+#include "load_util.h"
 #include "os/os.h"
 #include "schema/schema.h"
 #include "wire/kv.h"
 
 enum { COMMIT_BYTES = 32 << 20, COMMIT_KEYS = 100000, VALUE_BYTES_MAX = 1 << 20, BLOCK = 4096 };
+enum { TEXT_BYTES = 256 << 20 }; /* so much that a compressor finds no value twice */
 
 struct fill {
     const char *path;
@@ -30,7 +35,9 @@ struct fill {
     uint64_t keys;
     size_t value_bytes;
     bool is_sparse;
-    uint8_t *values; /* twice value_bytes; each value is a slice of it */
+    bool is_kube;
+    uint8_t *values; /* each value is a slice of it */
+    size_t values_len;
     struct prng prng;
 };
 
@@ -107,9 +114,11 @@ static void make_sparse(struct env_disk *d)
 
 static int put(struct fill *f, struct bolt_bucket *b, struct arena *a, uint64_t n, int64_t rev)
 {
+    const uint64_t large_prime = 2654435761;
     char key[64];
+    n = f->is_kube ? n * large_prime % f->keys : n;
     int len = snprintf(key, sizeof(key), "%s%010llu", f->prefix, (unsigned long long)n);
-    size_t from = f->is_sparse ? 0 : prng_below(&f->prng, f->value_bytes + 1);
+    size_t from = f->is_sparse ? 0 : prng_below(&f->prng, f->values_len - f->value_bytes + 1);
     const struct wire_kv kv = {
         .key = slice_make(key, (size_t)len),
         .create_revision = rev,
@@ -196,12 +205,30 @@ static void fill(struct fill *f, struct env *env)
     bolt_db_close(db);
 }
 
+static void values_make(struct fill *f)
+{
+    f->values_len = f->is_kube ? TEXT_BYTES : 2 * f->value_bytes;
+    f->values = mem_zalloc(f->values_len + 1);
+    prng_init(&f->prng, 1);
+    if (f->is_kube) {
+        load_fill_text(&f->prng, f->values, f->values_len);
+    } else if (!f->is_sparse) {
+        for (size_t i = 0; i < f->values_len; i++) {
+            f->values[i] = (uint8_t)prng_next(&f->prng);
+        }
+    }
+}
+
 int main(int argc, char **argv)
 {
     static const struct option options[] = {
-        {"db", required_argument, NULL, 'd'},    {"keys", required_argument, NULL, 'k'},
-        {"value", required_argument, NULL, 'v'}, {"prefix", required_argument, NULL, 'p'},
-        {"sparse", no_argument, NULL, 's'},      {NULL, 0, NULL, 0},
+        {"db", required_argument, NULL, 'd'},
+        {"keys", required_argument, NULL, 'k'},
+        {"value", required_argument, NULL, 'v'},
+        {"prefix", required_argument, NULL, 'p'},
+        {"sparse", no_argument, NULL, 's'},
+        {"kube", no_argument, NULL, 'K'},
+        {NULL, 0, NULL, 0},
     };
     struct fill f = {.prefix = "key/", .value_bytes = 256};
     for (int c; (c = getopt_long(argc, argv, "", options, NULL)) != -1;) {
@@ -211,20 +238,16 @@ int main(int argc, char **argv)
         case 'v': f.value_bytes = strtoull(optarg, NULL, 10); break;
         case 'p': f.prefix = optarg; break;
         case 's': f.is_sparse = true; break;
+        case 'K': f.is_kube = true; break;
         default: return 2;
         }
     }
     if (f.path == NULL || f.value_bytes > VALUE_BYTES_MAX || strlen(f.prefix) > 50) {
-        (void)fprintf(
-            stderr,
-            "usage: cairn_fill_db --db FILE --keys N --value BYTES [--prefix key/] [--sparse]\n");
+        (void)fprintf(stderr, "usage: cairn_fill_db --db FILE --keys N --value BYTES [--prefix "
+                              "key/] [--sparse | --kube]\n");
         return 2;
     }
-    f.values = mem_zalloc(2 * f.value_bytes + 1);
-    prng_init(&f.prng, 1);
-    for (size_t i = 0; !f.is_sparse && i < 2 * f.value_bytes; i++) {
-        f.values[i] = (uint8_t)prng_next(&f.prng);
-    }
+    values_make(&f);
     struct env *env;
     if (os_env_create(&(struct os_options){.no_workers = true}, &env) != 0) {
         return 1;

@@ -9,7 +9,8 @@ disk, the bytes requested, the CPU time and the memory per key. The time depends
 bytes and CPU time carry over to other machines.
 
 Sizes that do not fit on the disk or in memory are reported as skipped. The size `100G` is a sparse file: it has 100
-GB of pages to scan, move or check, but uses little disk space.
+GB of pages to scan, move or check, but uses little disk space. The size `30G` has large objects in scattered order,
+as Kubernetes writes them.
 """
 import argparse
 import dataclasses
@@ -47,7 +48,11 @@ class Size:
     name: str
     keys: int
     value: int
-    is_sparse: bool = False
+    layout: str = ''  # an option of cairn_fill_db
+
+    @property
+    def is_sparse(self):
+        return self.layout == '--sparse'
 
     def disk_bytes(self):
         """Returns the disk space needed, including the WAL, the index file and headroom for a compaction."""
@@ -57,7 +62,8 @@ class Size:
         return self.keys * per_key + GIB
 
 
-SIZES = [Size('1M', 1_000_000, 700), Size('10M', 10_000_000, 700), Size('100M', 100_000_000, 16), Size('100G', 100_000, 1_000_000, True)]
+SIZES = [Size('1M', 1_000_000, 700), Size('10M', 10_000_000, 700), Size('100M', 100_000_000, 16),
+         Size('30G', 1_900_000, 15_000, '--kube'), Size('100G', 100_000, 1_000_000, '--sparse')]
 MEMORY_PER_KEY = {'cairn': 60, 'etcd': 700}
 
 
@@ -146,7 +152,7 @@ class Run:
         server.stop()
         begin = time.monotonic()
         self.t.run([str(self.t.build / 'test' / 'bench' / 'cairn_fill_db'), '--db', str(self.data / 'member/snap/db'), '--keys', str(self.size.keys),
-                    '--value', str(self.size.value), '--prefix', PREFIX, *(['--sparse'] if self.size.is_sparse else [])],
+                    '--value', str(self.size.value), '--prefix', PREFIX, *self.size.layout.split()],
                    timeout=FILL_S)
         db = (self.data / 'member/snap/db').stat()
         print(f'\n{self.size.name}: {self.size.keys} keys, database {db.st_size / GIB:.1f} GiB '
@@ -190,7 +196,8 @@ class Run:
     def row(self, name, state, server, got):
         secs, disk, requested, cpu = got
         per_key = (server.memory_mib() - self.empty_mib.get(name, 0)) * MIB / self.size.keys
-        print(f'| {name} | {state} | {secs:.2f} s | {disk / MIB:.0f} MiB | {requested / MIB:.0f} MiB | {cpu:.2f} s | {per_key:.0f} B |', flush=True)
+        print(f'| {name} | {state} | {secs:.2f} s | {disk / MIB:.0f} MiB | {requested / MIB:.0f} MiB | {cpu:.2f} s | {per_key:.0f} B | '
+              f'{server.memory_mib():.0f} MiB | {large_store_operations.cached_mib(server):.0f} MiB |', flush=True)
         return secs, per_key
 
     def started(self, name, state, prepare=drop_cache, binary=None, is_killed=False):
@@ -207,8 +214,8 @@ class Run:
     def all(self, etcd):
         self.fill()
         first = self.serve()
-        print('| program | files | first read | from the disk | requested | CPU | memory per key |\n|---|---|---|---|---|---|---|')
-        print('| cairn | no index file, warm | {:.2f} s | {:.0f} MiB | {:.0f} MiB | {:.2f} s | |'.format(
+        print('| program | files | first read | from the disk | requested | CPU | memory per key | RSS | page cache |\n' + '|---' * 9 + '|')
+        print('| cairn | no index file, warm | {:.2f} s | {:.0f} MiB | {:.0f} MiB | {:.2f} s | | | |'.format(
             first[0], first[1] / MIB, first[2] / MIB, first[3]), flush=True)
         secs, per_key = self.started('cairn', 'cold')
         self.started('cairn', 'warm', warm, is_killed=True)
@@ -220,7 +227,7 @@ class Run:
             self.started('etcd', 'cold', binary=etcd)
             self.started('cairn', 'after etcd ran, cold')
         else:
-            print(f'| etcd | SKIPPED: {reason or "it would rewrite 100 GB"} | | | | | |')
+            print(f'| etcd | SKIPPED: {reason or "it would rewrite 100 GB"} | | | | | | | |')
         if self.size.name == '10M':
             print(f'first read within {SECS_MAX} s: {verdict(secs, SECS_MAX)}, stale index file: {verdict(secs_stale, SECS_MAX)}; '
                   f'at most {BYTES_PER_KEY_MAX} bytes per key: {verdict(per_key, BYTES_PER_KEY_MAX)}')

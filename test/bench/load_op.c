@@ -4,7 +4,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "base/array.h"
 #include "base/bytes.h"
 #include "load_util.h"
 
@@ -114,15 +113,25 @@ static bool check_get(struct load_ops *o, struct load_slot *s)
     return s->reply_bytes > o->value_bytes;
 }
 
-static unsigned build_list(struct load_ops *o, struct load_slot *s)
+static unsigned build_page(struct load_ops *o, uint64_t first)
 {
-    (void)s;
     struct key k, end;
-    uint64_t first = o->keys > o->limit ? prng_below(&o->prng, o->keys - o->limit) : 0;
     load_put_bytes(&o->message, 1, key_at(o, first, &k));
     load_put_bytes(&o->message, 2, key_at(o, first + o->limit, &end));
     load_put_number(&o->message, 3, o->limit);
     return PATH_RANGE;
+}
+
+static unsigned build_list(struct load_ops *o, struct load_slot *s)
+{
+    (void)s;
+    return build_page(o, o->keys > o->limit ? prng_below(&o->prng, o->keys - o->limit) : 0);
+}
+
+static unsigned build_next_page(struct load_ops *o, struct load_slot *s)
+{
+    (void)s;
+    return build_page(o, o->next++ * o->limit);
 }
 
 static bool check_list(struct load_ops *o, struct load_slot *s)
@@ -251,6 +260,7 @@ static const struct load_op ops[] = {
     {"get", build_get, check_get},
     {"get-serializable", build_get_serializable, check_get},
     {"list", build_list, check_list},
+    {"next-page", build_next_page, check_list},
     {"txn", build_txn, check_txn},
     {"kube", build_kube, check_kube},
     {"delete", build_delete, check_delete},
@@ -290,26 +300,6 @@ unsigned load_op_build_watch(struct load_ops *o)
 
 /* ---- lifecycle ---- */
 
-/* Fills the values with field names and short random values. Like Kubernetes objects, they
- * compress to about a third. */
-static void values_make_text(struct load_ops *o)
-{
-    static const char *const names[] = {"name",
-                                        "namespace",
-                                        "uid",
-                                        "image",
-                                        "containerPort",
-                                        "mountPath",
-                                        "lastTransitionTime",
-                                        "manager",
-                                        "app.kubernetes.io/instance"};
-    for (size_t at = 0; at < VALUES_BYTES;) {
-        at += (size_t)snprintf(
-            (char *)o->values + at, VALUES_BYTES - at, "\"%s\":\"kube-system-%06x\",",
-            names[prng_below(&o->prng, ARRAY_LEN(names))], (unsigned)prng_below(&o->prng, 1 << 24));
-    }
-}
-
 void load_ops_init(struct load_ops *o, const struct load_op *op, uint64_t seed)
 {
     if (o->value_bytes > VALUE_BYTES_MAX || strlen(o->prefix) + 11 > KEY_BYTES_MAX) {
@@ -322,7 +312,7 @@ void load_ops_init(struct load_ops *o, const struct load_op *op, uint64_t seed)
     }
     if (op->build == build_kube) {
         o->revisions = mem_zalloc(2 * o->keys * sizeof(o->revisions[0]));
-        values_make_text(o);
+        load_fill_text(&o->prng, o->values, VALUES_BYTES);
     }
 }
 

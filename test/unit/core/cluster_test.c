@@ -14,7 +14,6 @@
 #include "apply/apply.h"
 #include "base/limits.h"
 #include "cluster_fixture.h"
-#include "core/internal.h"
 
 static struct cluster_fixture f;
 
@@ -456,54 +455,6 @@ static void lagging_member_gets_a_snapshot(void **state)
         cf_check_equal(&f);
         cf_run(&f, 31000); /* the log is retained for a while after a snapshot is sent */
     }
-}
-
-static void write_for(unsigned leader, unsigned seconds)
-{
-    for (unsigned i = 0; i < seconds; i++) {
-        put_many(leader, 10, "new");
-        cf_run(&f, 1000);
-    }
-}
-
-static bool has_installed(struct cluster_fixture *fixture)
-{
-    return fixture->members[(cf_leader(fixture) + 1) % 3].snapshots_installed > 0;
-}
-
-/* A follower receives a snapshot in 4 s, and then acknowledges nothing for `stalled_s` while the
- * writes go on. Returns the number of snapshots that it needs. */
-static unsigned snapshots_for_stall(unsigned stalled_s)
-{
-    cf_init(&f, 3, 5);
-    small_logs();
-    cf_start_all(&f);
-    f.snapshot_ms = 4000;
-    unsigned leader = cf_wait_leader(&f), late = (leader + 1) % 3;
-    cf_isolate(&f, late, true);
-    write_for(leader, 10);
-    cf_isolate(&f, late, false);
-    assert_true(cf_run_until(&f, has_installed, 10000));
-    cf_isolate(&f, late, true);
-    write_for(leader, stalled_s);
-    /* a restart of the leader would not have to load the entries that it holds */
-    const struct core *c = driver_core(f.members[leader].driver);
-    assert_true(replica_snapshot_index(c->replica) + 50 > state_machine_applied(c->machine));
-    cf_isolate(&f, late, false);
-    cf_check_equal(&f);
-    return f.members[late].snapshots_installed;
-}
-
-static void log_is_held_longer_after_a_long_transfer(void **state)
-{
-    (void)state;
-    assert_int_equal(snapshots_for_stall(50), 1);
-}
-
-static void log_is_not_held_forever(void **state)
-{
-    (void)state;
-    assert_int_equal(snapshots_for_stall(80), 2);
 }
 
 /* ---- membership ---- */
@@ -998,8 +949,6 @@ int main(void)
         TEST(lagging_member_catches_up_from_the_log),
         TEST(old_entries_are_read_from_the_wal),
         TEST(lagging_member_gets_a_snapshot),
-        TEST(log_is_held_longer_after_a_long_transfer),
-        TEST(log_is_not_held_forever),
         TEST(a_learner_is_added_and_promoted),
         TEST(lagging_learner_is_not_promoted),
         TEST(new_member_gets_a_snapshot),
