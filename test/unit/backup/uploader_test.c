@@ -437,6 +437,15 @@ static void stop_during_a_base_backup_starts_no_prune(void **state)
     world_close(w);
 }
 
+static void put_kilobytes(struct world *w, int count)
+{
+    char value[1000] = "";
+    memset(value, 'v', sizeof(value) - 1);
+    for (int i = 0; i < count; i++) {
+        assert_int_equal(mf_put(&w->m, "k1", value), 0);
+    }
+}
+
 /* Nothing is restorable before the first base backup completes, so its pieces are uploaded without
  * pauses. The statistics report the progress. */
 static void first_base_backup_is_not_throttled(void **state)
@@ -444,15 +453,10 @@ static void first_base_backup_is_not_throttled(void **state)
     (void)state;
     struct world *w = world_open(1);
     struct backup_uploader_stats st = {0};
-    char value[1000];
     uint32_t pieces = 0;
     uint64_t steps = 0;
     backup_end(w); /* before the first upload */
-    memset(value, 'v', sizeof(value) - 1);
-    value[sizeof(value) - 1] = '\0';
-    for (int i = 0; i < 400; i++) {
-        assert_int_equal(mf_put(&w->m, "k1", value), 0);
-    }
+    put_kilobytes(w, 400);
     state_record(w);
     w->piece_bytes = PIECE_BYTES;
     const struct sim_bucket_faults none = {.latency_min_ms = 1, .latency_max_ms = 20};
@@ -500,6 +504,36 @@ static void slow_segments_do_not_starve_a_base_backup(void **state)
     check_all(w);
     backup_end(w);
     world_close(w);
+}
+
+/* Runs a base backup that takes longer than its timeout, while clients write `written_kb`. Returns
+ * true if it was abandoned in favor of a copy. */
+static bool long_base_backup_needs_copy(int written_kb)
+{
+    struct world *w = world_open(1);
+    const struct sim_bucket_faults slow = {.latency_min_ms = INTERVAL_MS,
+                                           .latency_max_ms = INTERVAL_MS};
+    backup_end(w); /* before the first upload */
+    put_kilobytes(w, 1000);
+    w->piece_bytes = PIECE_BYTES;
+    sim_bucket_faults_set(w->bucket, &slow);
+    backup_begin(w);
+    mf_wait_ms(&w->m, UPLOADER_BASE_TIMEOUT_MS / 2);
+    assert_true(w->backup.uploader->base.is_open);
+    put_kilobytes(w, written_kb);
+    mf_wait_ms(&w->m, UPLOADER_BASE_TIMEOUT_MS);
+    assert_int_equal(w->backup.uploader->stats.bases, 0);
+    bool must_copy = w->backup.uploader->must_copy;
+    backup_end(w);
+    world_close(w);
+    return must_copy;
+}
+
+static void long_base_backup_is_abandoned_only_if_the_file_grows(void **state)
+{
+    (void)state;
+    assert_false(long_base_backup_needs_copy(10));
+    assert_true(long_base_backup_needs_copy(500));
 }
 
 /* The next uploader continues from the repository listing. */
@@ -830,6 +864,7 @@ int main(void)
         cmocka_unit_test(stop_during_a_base_backup_starts_no_prune),
         cmocka_unit_test(first_base_backup_is_not_throttled),
         cmocka_unit_test(slow_segments_do_not_starve_a_base_backup),
+        cmocka_unit_test(long_base_backup_is_abandoned_only_if_the_file_grows),
         cmocka_unit_test(takeover_needs_no_base_backup),
         cmocka_unit_test(compacted_deletion_between_uploaders_starts_a_timeline),
         cmocka_unit_test(repaired_corruption_triggers_a_base_backup),

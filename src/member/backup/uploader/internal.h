@@ -25,6 +25,7 @@ enum {
     /* Longest time that a failing repository holds back a compaction (R2). */
     UPLOADER_HOLD_MS = 30000,
     UPLOADER_BASE_TIMEOUT_MS = 600000,
+    UPLOADER_BASE_GROWTH_DIVISOR = 8, /* the timeout waits until the file has grown by this part */
     UPLOADER_RETRY_MS = 1000,
     UPLOADER_VOTE_RETRY_MS = 250,
     UPLOADER_RETRY_MAX_MS = 30000,

@@ -6,9 +6,9 @@
  * half a core, because nothing new can be restored until it completes.
  *
  * Invariant I1: pages that the view holds make the database file grow. The base backup is therefore
- * abandoned if it holds the view for longer than UPLOADER_BASE_TIMEOUT_MS, or if uploads have
- * failed for UPLOADER_HOLD_MS. After a timeout, the next one copies the database to a file first
- * and has no time limit.
+ * abandoned if it has held the view for UPLOADER_BASE_TIMEOUT_MS and the file has grown, or if
+ * uploads have failed for UPLOADER_HOLD_MS. After a timeout, the next one copies the database to a
+ * file first and has no time limit.
  *
  * Further invariants: one base backup is open at a time, and none while the pieces of an abandoned
  * one remain to be deleted. A piece is built only after the previous one is stored.
@@ -399,13 +399,28 @@ bool uploader_vote_step(struct backup_uploader *s, int64_t revision)
     return true;
 }
 
+/* A large database takes longer than the timeout on any machine. That is harmless while the file
+ * grows much less than a copy would take. */
+static bool is_view_too_costly(const struct backup_uploader *s, uint64_t now)
+{
+    const struct uploader_base *i = &s->base;
+    if (i->view == NULL || now - i->start_ms <= UPLOADER_BASE_TIMEOUT_MS) {
+        return false;
+    }
+    int64_t rev;
+    struct backend_view *newest = uploader_acquire_view(s, &rev);
+    uint64_t bytes = bolt_tx_size_bytes(backend_view_tx(newest));
+    backend_view_release(newest);
+    return bytes > i->writer.file_bytes + i->writer.file_bytes / UPLOADER_BASE_GROWTH_DIVISOR;
+}
+
 void uploader_base_step(struct backup_uploader *s)
 {
     struct uploader_base *i = &s->base;
     uint64_t now = uploader_now_ms(s);
     if (!i->is_open) {
         base_start(s);
-    } else if (i->view != NULL && now - i->start_ms > UPLOADER_BASE_TIMEOUT_MS) {
+    } else if (is_view_too_costly(s, now)) {
         s->must_copy = true;
         base_time_out(s);
     }
