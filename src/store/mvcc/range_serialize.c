@@ -4,7 +4,7 @@
  *
  * The plan tracks a byte offset within the current item, so a sink may have any size. If the next
  * record is not cached, the caller takes a fragment: the next items at their final offsets, with
- * cached values copied in and gaps left for the worker pool to fill.
+ * values from memory copied in and gaps left for the worker pool to fill.
  *
  * Invariants:
  * - N1: the output is exactly body_bytes long, or sending fails with ERR_CORRUPT.
@@ -253,12 +253,21 @@ static void gap_add(struct mvcc_fragment *s, const struct mvcc_item *item)
     (void)buf_extend(&s->bytes, item->len);
 }
 
+/* After one uncached record, the worker reads all that come from the file. Even a read that fails
+ * at once starts disk I/O, and hundreds of them would stall the event loop. */
+static bool is_left_to_worker(const struct mvcc_plan *p, const struct mvcc_fragment *s,
+                              const struct mvcc_item *item)
+{
+    return s->gaps_len > 0 && p->values == NULL &&
+           item->main < backend_buffer_first_rev(p->store->opts.backend);
+}
+
 static int fragment_add_item(struct mvcc_plan *p, struct mvcc_fragment *s)
 {
     const struct mvcc_item *item = &p->items[p->item_at];
     uint8_t header[ITEM_HEADER_MAX];
     struct value_ref ref;
-    int err = item_bytes(p, item, NULL, &ref);
+    int err = is_left_to_worker(p, s, item) ? ERR_COLD : item_bytes(p, item, NULL, &ref);
     ensure(p->item_at < p->items_len);
     if (err != 0 && err != ERR_COLD) {
         return err;
