@@ -63,7 +63,7 @@ int bolt_copy_read_verified(struct bolt_tx *tx, struct bolt_scrub *progress, uin
     if (err != 0 || progress->is_complete) {
         return err;
     }
-    progress->is_for_copy = true;
+    progress->is_for_copy = progress->uses_page_cache = true;
     err = bolt_scrub_step(tx, progress, is_last ? UINT64_MAX : len);
     ensure(err != 0 || !is_last);
     progress->is_complete = err == ERR_END;

@@ -68,9 +68,9 @@ static int scrub_extent(struct scrub_step *step, struct page_ref ref, struct sli
     }
     thread_yield();
     bool rebuilds_freelist = step->scrub->rebuilds_freelist;
-    int err = rebuilds_freelist          ? pager_get(step->tx, ref, BOLT_READ_SCAN, &f)
-              : step->scrub->is_for_copy ? pager_verify(step->tx, ref, &f)
-                                         : pager_read_direct(step->tx, ref, &f);
+    int err = rebuilds_freelist              ? pager_get(step->tx, ref, BOLT_READ_SCAN, &f)
+              : step->scrub->uses_page_cache ? pager_verify(step->tx, ref, &f)
+                                             : pager_read_direct(step->tx, ref, &f);
     if ((err == ERR_CORRUPT || err == ERR_IO) && !step->scrub->is_for_copy) {
         step->scrub->corrupt_count++;
         if (rebuilds_freelist) {
@@ -139,11 +139,12 @@ int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t bytes_max
     return err;
 }
 
-int bolt_scrub_all(struct bolt_tx *tx)
+int bolt_scrub_all(struct bolt_tx *tx, bool uses_page_cache)
 {
     struct bolt_scrub s;
     int err = 0;
     bolt_scrub_init(&s);
+    s.uses_page_cache = uses_page_cache;
     while (err == 0) {
         err = bolt_scrub_step(tx, &s, UINT64_MAX);
     }

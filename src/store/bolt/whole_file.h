@@ -19,7 +19,8 @@ struct bolt_scrub {
     uint64_t corrupt_count; /* corrupt extents whose contents are unknown */
     /* this scrub finds the free pages (bolt_db_freelist_state), and may use cached pages */
     bool rebuilds_freelist;
-    bool is_for_copy; /* private, like is_complete; used by bolt_copy_read_verified */
+    bool is_for_copy;     /* private, like is_complete; used by bolt_copy_read_verified */
+    bool uses_page_cache; /* private */
     bool is_complete;
     struct bolt_bucket_iter iter;
 };
@@ -31,9 +32,10 @@ void bolt_scrub_deinit(struct bolt_scrub *s);
 /* Continues the scrub for about `bytes_max` bytes. Returns 0, ERR_END when it is complete, or an
  * error. Corrupt extents are counted and skipped. Thread: worker pool. */
 MUST_USE int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t bytes_max);
-/* Runs a complete scrub. Returns ERR_CORRUPT if the contents of an extent are missing;
- * bolt_tx_error names it. Thread: worker pool. */
-MUST_USE int bolt_scrub_all(struct bolt_tx *tx);
+/* Runs a complete scrub. Through the kernel's page cache it is several times faster, but does not
+ * test the disk. Returns ERR_CORRUPT if the contents of an extent are missing; bolt_tx_error names
+ * it. Thread: worker pool. */
+MUST_USE int bolt_scrub_all(struct bolt_tx *tx, bool uses_page_cache);
 
 /* A corrupt leaf of the record bucket whose contents are unknown. It held all records with keys in
  * [from, to). */
