@@ -302,6 +302,12 @@ void backend_view_release(struct backend_view *v)
     (void)v;
 }
 
+void backend_view_record_prefetch(struct backend_view *v, struct backend_rev rev)
+{
+    (void)v;
+    (void)rev;
+}
+
 int backend_view_record_get(struct backend_view *v, struct backend_rev rev,
                             struct backend_record *out)
 {

@@ -202,6 +202,9 @@ uint64_t backend_view_index(const struct backend_view *v);
  * Thread: any that may block. Several threads may read one view at the same time. */
 MUST_USE int backend_view_record_get(struct backend_view *v, struct backend_rev rev,
                                      struct backend_record *out);
+/* Starts to read a record from the disk without waiting, so that several reads overlap. Thread:
+ * worker pool. */
+void backend_view_record_prefetch(struct backend_view *v, struct backend_rev rev);
 /* Like backend_view_record_get, for `key` in any bucket. */
 MUST_USE int backend_view_get(struct backend_view *v, unsigned bucket, struct slice key,
                               struct backend_record *out);

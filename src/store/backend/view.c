@@ -127,6 +127,16 @@ int backend_view_record_get(struct backend_view *v, struct backend_rev rev,
     return backend_view_get(v, BACKEND_BUCKET_KEY, slice_make(key, len), out);
 }
 
+void backend_view_record_prefetch(struct backend_view *v, struct backend_rev rev)
+{
+    uint8_t bytes[BACKEND_TOMBSTONE_BYTES];
+    struct slice key = slice_make(bytes, backend_rev_encode(rev, bytes));
+    struct bolt_value value;
+    if (bolt_bucket_get(v->buckets[BACKEND_BUCKET_KEY], BOLT_READ_CACHED, key, &value) == 0) {
+        bolt_value_release(&value);
+    }
+}
+
 int backend_view_get(struct backend_view *v, unsigned bucket, struct slice key,
                      struct backend_record *out)
 {

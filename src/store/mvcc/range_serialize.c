@@ -312,6 +312,10 @@ int mvcc_plan_fragment(struct mvcc_plan *plan, size_t bytes_max, struct mvcc_fra
 int mvcc_fragment_read(struct mvcc_fragment *fragment, struct backend_view *view)
 {
     assert_thread(THREAD_WORKER);
+    for (size_t i = fragment->gaps_filled + 1; i < fragment->gaps_len; i++) {
+        const struct gap *h = &fragment->gaps[i];
+        backend_view_record_prefetch(view, (struct backend_rev){h->main, h->sub, false});
+    }
     for (; fragment->gaps_filled < fragment->gaps_len; fragment->gaps_filled++) {
         const struct gap *h = &fragment->gaps[fragment->gaps_filled];
         struct backend_record record;
