@@ -135,6 +135,7 @@ class Work:
                 operation()
 
     def new_member(self):
+        """Needs earlier puts that have compacted the log, because the bulk-loaded records are not in it."""
         other = self.run.t.server(name='joiner', binary=self.server.binary, args=self.server.args)
         self.row('a new member catches up', lambda: self.join(other),
                  lambda d: f'{self.speed(d)}, including startup; it used up to {status_mib(other.process.pid, "VmHWM"):.0f} MiB')

@@ -40,6 +40,8 @@ enum {
     PEER_PIPE_IDLE_MS = 2000,           /* Go listeners close idle connections after 5 s */
     PEER_SNAPSHOT_STALL_MS = 10000,     /* the receiver accepts no bytes for this long */
     PEER_SNAPSHOT_RESPONSE_MS = 300000, /* the receiver syncs the file before it responds */
+    /* It also verifies the file, so the wait grows with the size at this rate: 20 MB/s. */
+    PEER_SNAPSHOT_VERIFY_BYTES_PER_MS = 20000,
     PEER_CLOCK_DIFF_MS = 1000,
     PEER_HEX_MAX = 17,
     PEER_HEADERS_MAX = 8,

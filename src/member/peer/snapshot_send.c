@@ -272,7 +272,9 @@ void peer_snaps_out_tick(struct peer_transport *t, uint64_t now_ms)
 {
     LIST_FOREACH (&t->snaps_out, n) {
         struct snap_out *out = LIST_ENTRY(n, struct snap_out, node);
-        uint64_t max = out->is_sent ? PEER_SNAPSHOT_RESPONSE_MS : PEER_SNAPSHOT_STALL_MS;
+        uint64_t verify_ms = out->source.db_bytes / PEER_SNAPSHOT_VERIFY_BYTES_PER_MS;
+        uint64_t max =
+            out->is_sent ? PEER_SNAPSHOT_RESPONSE_MS + verify_ms : PEER_SNAPSHOT_STALL_MS;
         if (!out->is_reading && now_ms - out->progress_ms >= max) {
             finish(out, ERR_TIMED_OUT);
         }
