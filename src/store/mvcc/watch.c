@@ -23,6 +23,7 @@ struct watchable_store *watchable_create(void)
     list_init(&ws->active);
     ws->active_max = WATCH_ACTIVE_MAX;
     ws->visits_max = WATCH_VISITS_MAX;
+    ws->prev_bytes_max = WATCH_PREV_BYTES;
     ws->blocks_min_events = WATCH_BLOCKS_MIN_EVENTS;
     arena_init(&ws->chunk.bytes, 0);
     ws->rev = 1;

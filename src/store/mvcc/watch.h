@@ -40,6 +40,7 @@ enum {
     /* A chunk of history ends at WATCH_RESPONSE_REVS revisions or at this size, so it costs the
      * main thread about 0.4 ms for any value size. One large revision may exceed the size. */
     WATCH_CHUNK_BYTES = 1 << 20,
+    WATCH_PREV_BYTES = 2 << 20, /* it also ends at this size of the previous values */
     /* Watcher-event pairs visited per flush, and per catch-up call. Each costs about 0.2 us
      * including delivery. */
     WATCH_VISITS_MAX = 1 << 14,

@@ -27,13 +27,19 @@ bool watch_event_add(struct watch_events *es, struct backend_rev rev, struct sli
     return true;
 }
 
-void watch_events_clear(struct watch_events *es)
+void watch_events_truncate(struct watch_events *es, size_t len)
 {
-    for (size_t i = 0; i < es->len; i++) {
+    ensure(len <= es->len);
+    for (size_t i = len; i < es->len; i++) {
         rcbuf_unref(es->items[i].plain);
         rcbuf_unref(es->items[i].with_prev);
     }
-    es->len = 0;
+    es->len = len;
+}
+
+void watch_events_clear(struct watch_events *es)
+{
+    watch_events_truncate(es, 0);
 }
 
 void watch_events_deinit(struct watch_events *es)
@@ -78,6 +84,7 @@ bool watch_event_needs_prev(const struct mvcc_store *s, struct watch_event *e)
         e->prev_state = WATCH_PREV_NONE;
         if (!e->is_create && at >= s->compact_rev && keyindex_get(&s->index, e->key, at, &state)) {
             e->prev_rev = (struct backend_rev){state.main, state.sub, false};
+            e->prev_len = state.len;
             e->prev_state = WATCH_PREV_LOCATED;
         }
     }

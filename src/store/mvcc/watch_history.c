@@ -269,6 +269,30 @@ static struct watcher *active_prune(struct watchable_store *ws)
     return chosen;
 }
 
+/* Ends the chunk early if the previous values of the matched events are too large. A deletion has
+ * a small record, so its size says nothing about them. Returns true if the chunk has changed. */
+static bool chunk_trim(struct watchable_store *ws)
+{
+    struct watch_events *es = &ws->chunk.events;
+    for (size_t i = 0; i < ws->matched_len; i++) {
+        const struct watcher *w = ws->matched[i];
+        for (uint32_t r = w->batch_first; w->wants_prev && r != UINT32_MAX; r = ws->refs[r].next) {
+            (void)watch_event_needs_prev(ws->store, &es->items[ws->refs[r].event]);
+        }
+    }
+    size_t bytes = 0;
+    for (size_t i = 0; i < es->len; i++) {
+        if (bytes > ws->prev_bytes_max && es->items[i].rev.main != es->items[i - 1].rev.main) {
+            ws->chunk.to = es->items[i].rev.main - 1;
+            watch_blocks_clear(&ws->chunk);
+            watch_events_truncate(es, i);
+            return true;
+        }
+        bytes += es->items[i].prev_len;
+    }
+    return false;
+}
+
 /* Encodes the matched events that need prev_kv. Returns ERR_COLD, before any delivery, if a
  * job must read a previous value. */
 static int chunk_encode(struct watchable_store *ws)
@@ -356,6 +380,10 @@ static int chunk_deliver(struct watchable_store *ws)
     ensure(ws->has_chunk);
     ensure(ws->chunk.from <= ws->chunk.to);
     chunk_match(ws);
+    if (chunk_trim(ws)) {
+        watch_match_end(ws);
+        return 0; /* it is matched again */
+    }
     int err = chunk_encode(ws);
     err = err != 0 ? err : chunk_send(ws);
     watch_match_end(ws);

@@ -44,6 +44,7 @@ struct watch_event {
     struct slice key; /* points into `stored` */
     bool is_create;
     enum watch_prev prev_state;
+    uint32_t prev_len; /* bytes; 0 until located */
     struct backend_rev prev_rev;
     struct rcbuf *plain;     /* encoded without prev_kv; NULL until needed */
     struct rcbuf *with_prev; /* encoded with prev_kv; NULL until needed */
@@ -113,9 +114,10 @@ struct watchable_store {
     struct list runnable;               /* unblocked streams with waiting watchers */
     struct list active;
     size_t active_count;
-    size_t active_max;        /* WATCH_ACTIVE_MAX; tests lower these three limits */
+    size_t active_max;        /* WATCH_ACTIVE_MAX; tests lower these four limits */
     size_t visits_max;        /* WATCH_VISITS_MAX */
     size_t blocks_min_events; /* WATCH_BLOCKS_MIN_EVENTS */
+    size_t prev_bytes_max;    /* WATCH_PREV_BYTES */
     size_t visits;            /* spent in the current flush or catch-up call */
     bool is_oldest_next;      /* the next chunk starts at the longest-waiting watcher */
     size_t count;
@@ -149,6 +151,8 @@ struct watchable_store {
 bool watch_event_add(struct watch_events *es, struct backend_rev rev, struct slice stored);
 /* Releases the encodings and empties the array. */
 void watch_events_clear(struct watch_events *es);
+/* Like watch_events_clear, but keeps the first `len` events. */
+void watch_events_truncate(struct watch_events *es, size_t len);
 /* Also frees the array. */
 void watch_events_deinit(struct watch_events *es);
 /* Returns the event's cached encoding, which the event owns, creating it if needed. Fails with

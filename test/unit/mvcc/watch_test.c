@@ -33,6 +33,7 @@ struct test_hub {
     struct test_watcher watchers[WATCHERS];
     struct watch_job *job; /* has run, but is not yet completed */
     size_t delivered;
+    size_t largest_delivery; /* in events */
     size_t unsynced_seen;
     size_t prevs;
     size_t compacted;
@@ -115,6 +116,8 @@ static bool on_deliver(struct watcher *base, const struct watch_delivery *d)
     assert_true(d->header_rev >= w->last_rev && d->header_rev <= t->world.rev);
     assert_true(c == NULL || c->main > d->header_rev); /* I5 */
     t->delivered += d->event_count;
+    t->largest_delivery =
+        d->event_count > t->largest_delivery ? d->event_count : t->largest_delivery;
     buf_deinit(&all);
     return true;
 }
@@ -307,6 +310,7 @@ static void test_random_matches_model(void **state)
         setup(&th, seed);
         th.world.on_write_step = on_write_step;
         th.world.hub->blocks_min_events = 1 + pick(3);
+        th.world.hub->prev_bytes_max = pick(2) == 0 ? 100 : WATCH_PREV_BYTES;
         if (seed % 2 == 0) { /* low limits, which are usually exceeded */
             th.world.hub->visits_max = 1 + pick(40);
             th.world.hub->active_max = 1 + pick(8);
@@ -389,6 +393,23 @@ static void test_slow_watcher_catches_up(void **state)
     drain();
     assert_int_equal(th.delivered, 2500);
     assert_int_equal(th.prevs, 2499);
+    teardown();
+}
+
+static void test_previous_values_limit_a_chunk(void **state)
+{
+    (void)state;
+    struct test_hub th;
+    setup(&th, 1);
+    th.world.hub->prev_bytes_max = 100; /* a record has more than 10 bytes */
+    for (int i = 0; i < 200; i++) {
+        put("k00", i % 2 == 0 ? "x" : "y");
+    }
+    th.watchers[0].w.wants_prev = true;
+    watcher_open(&th.watchers[0], &th.streams[0], 0, WORLD_KEYS, 1);
+    drain();
+    assert_int_equal(th.prevs, 199);
+    assert_in_range(th.largest_delivery, 2, 11);
     teardown();
 }
 
@@ -500,6 +521,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_synced_watchers),
         cmocka_unit_test(test_slow_watcher_catches_up),
+        cmocka_unit_test(test_previous_values_limit_a_chunk),
         cmocka_unit_test(test_compacted_watcher_is_canceled),
         cmocka_unit_test(test_flush_work_is_bounded),
         cmocka_unit_test(test_unsynced_watchers_do_not_slow_writes),
