@@ -207,6 +207,7 @@ struct core_sends {
     struct list ready;   /* for the next Ready */
     size_t running;      /* in a job or in the transport */
     uint64_t hold_ms;    /* the log is not compacted before this time */
+    bool has_kept_log;   /* a Raft snapshot has skipped its compaction */
     struct core_send_backoff {
         uint64_t to;       /* peer ID; 0: unused slot */
         unsigned failures; /* consecutive */

@@ -242,7 +242,7 @@ bool core_is_log_held(const struct core *c)
     for (size_t i = 0; i < count && !is_held; i++) {
         is_held = is_catching_up(c, &peers[i]);
     }
-    return is_held && !c->is_short_of_space;
+    return is_held && !core_disk_is_full(c);
 }
 
 /* ---- old entries ---- */

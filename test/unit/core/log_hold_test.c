@@ -11,6 +11,7 @@
 
 #include "cluster_fixture.h"
 #include "core/internal.h"
+#include "replica/internal.h"
 
 static struct cluster_fixture f;
 
@@ -75,11 +76,23 @@ static void log_is_not_held_forever(void **state)
     assert_int_equal(snapshots_for_stall(80), 2);
 }
 
+static void log_is_released_without_further_writes(void **state)
+{
+    (void)state;
+    assert_int_equal(snapshots_for_stall(10), 1);
+    assert_int_equal(cf_put(&f, cf_leader(&f), "k", "v"), 0);
+    const struct core *c = driver_core(f.members[cf_leader(&f)].driver);
+    assert_true(raft_log_first_index(c->replica->raft) + 100 < state_machine_applied(c->machine));
+    cf_run(&f, CORE_SEND_HOLD_MS);
+    assert_true(raft_log_first_index(c->replica->raft) + 10 > state_machine_applied(c->machine));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(log_is_held_longer_after_a_long_transfer, teardown),
         cmocka_unit_test_teardown(log_is_not_held_forever, teardown),
+        cmocka_unit_test_teardown(log_is_released_without_further_writes, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
