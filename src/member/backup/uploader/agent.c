@@ -12,6 +12,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "base/rate_limiter.h"
 #include "core/conditions.h"
 #include "core/db_access.h"
 
@@ -54,6 +55,12 @@ static bool poll_committed(void *arg, uint64_t index)
 static struct bolt_corruption corruption(void *arg)
 {
     return core_db_corruption(core_of(arg));
+}
+
+static bool is_short_of_space(void *arg)
+{
+    const struct core *c = core_of(arg);
+    return core_disk_is_full(c) || core_quota_percent(c) > RATE_LIMITER_QUOTA_LOW;
 }
 
 /* A `revision` of 0 means that a standby could not confirm its state with its source. */
@@ -164,7 +171,7 @@ void backup_agent_init(struct backup_agent *b, struct objstore *to)
         .env = driver_env(driver),
         .repo = &b->repo,
         .source = {upload_token, store, acquire_view, applied_index, poll_committed, corruption,
-                   barrier, compare_hash, b},
+                   is_short_of_space, barrier, compare_hash, b},
         .cluster_id = core_cluster_id(driver_core(driver)),
         .member_id = core_member_id(driver_core(driver)),
         .is_new = st.rev <= 1 && st.snapshot_index == 0 && st.committed <= RAFT_MEMBERS_MAX,

@@ -75,6 +75,8 @@ struct backup_source {
     bool (*poll_committed)(void *arg, uint64_t applied_index);
     /* Returns the counts of corrupt pages in the database file. */
     struct bolt_corruption (*corruption)(void *arg);
+    /* Returns true if the disk or the quota is nearly full. */
+    bool (*is_short_of_space)(void *arg);
     /* Starts a linearizable read and calls `done` once, later. Returns false instead if the member
      * knows no leader. Never called while another read is in flight. */
     bool (*linearizable_read)(void *arg,

@@ -400,7 +400,7 @@ bool uploader_vote_step(struct backup_uploader *s, int64_t revision)
 }
 
 /* A large database takes longer than the timeout on any machine. That is harmless while the file
- * grows much less than a copy would take. */
+ * grows much less than a copy would take, and has room to grow. */
 static bool is_view_too_costly(const struct backup_uploader *s, uint64_t now)
 {
     const struct uploader_base *i = &s->base;
@@ -411,7 +411,9 @@ static bool is_view_too_costly(const struct backup_uploader *s, uint64_t now)
     struct backend_view *newest = uploader_acquire_view(s, &rev);
     uint64_t bytes = bolt_tx_size_bytes(backend_view_tx(newest));
     backend_view_release(newest);
-    return bytes > i->writer.file_bytes + i->writer.file_bytes / UPLOADER_BASE_GROWTH_DIVISOR;
+    bool is_short = s->options.source.is_short_of_space(s->options.source.arg);
+    return bytes > i->writer.file_bytes +
+                       (is_short ? 0 : i->writer.file_bytes / UPLOADER_BASE_GROWTH_DIVISOR);
 }
 
 void uploader_base_step(struct backup_uploader *s)
