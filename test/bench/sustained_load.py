@@ -197,9 +197,11 @@ def main():
     output.mkdir(exist_ok=True)
     try:
         run = Run(t, args)
-        result = run.load(concurrent.futures.ThreadPoolExecutor(1))
-        run.report(result)
-        run.draw(output / 'sustained.svg')
+        try:
+            run.report(run.load(concurrent.futures.ThreadPoolExecutor(1)))
+        finally:
+            if run.samples:
+                run.draw(output / 'sustained.svg')
         run.verify()
         print('the backup is complete, and the members have equal hashes')
     finally:

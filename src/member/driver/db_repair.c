@@ -167,7 +167,7 @@ static int check_contents(struct bolt_tx *tx)
     auth_store_destroy(auth);
     /* Verify every page. The sender may not know of its own corruption, and installing this file
      * destroys the local database. */
-    return err != 0 ? err : bolt_scrub_all(tx, false);
+    return err != 0 ? err : bolt_scrub_all(tx);
 }
 
 /* Verifies a received database and fills repair->cluster. */

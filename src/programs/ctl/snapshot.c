@@ -157,7 +157,7 @@ static int verify_pages(struct save *s)
     struct bolt_tx *tx;
     int err = bolt_open_readonly(s->c->env->disk, s->part, &cause, &tx);
     if (err == 0) {
-        err = bolt_scrub_all(tx, true);
+        err = bolt_scrub_all(tx);
         bolt_tx_error(tx, &cause);
         bolt_close_readonly(tx);
     }

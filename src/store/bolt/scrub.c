@@ -139,12 +139,12 @@ int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t bytes_max
     return err;
 }
 
-int bolt_scrub_all(struct bolt_tx *tx, bool uses_page_cache)
+int bolt_scrub_all(struct bolt_tx *tx)
 {
     struct bolt_scrub s;
     int err = 0;
     bolt_scrub_init(&s);
-    s.uses_page_cache = uses_page_cache;
+    s.uses_page_cache = true;
     while (err == 0) {
         err = bolt_scrub_step(tx, &s, UINT64_MAX);
     }

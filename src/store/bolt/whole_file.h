@@ -32,10 +32,10 @@ void bolt_scrub_deinit(struct bolt_scrub *s);
 /* Continues the scrub for about `bytes_max` bytes. Returns 0, ERR_END when it is complete, or an
  * error. Corrupt extents are counted and skipped. Thread: worker pool. */
 MUST_USE int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t bytes_max);
-/* Runs a complete scrub. Through the kernel's page cache it is several times faster, but does not
- * test the disk. Returns ERR_CORRUPT if the contents of an extent are missing; bolt_tx_error names
- * it. Thread: worker pool. */
-MUST_USE int bolt_scrub_all(struct bolt_tx *tx, bool uses_page_cache);
+/* Runs a complete scrub of a file that was just received. It reads through the kernel's page cache,
+ * because it tests the sender's data and not this disk. Returns ERR_CORRUPT if the contents of an
+ * extent are missing; bolt_tx_error names it. Thread: worker pool. */
+MUST_USE int bolt_scrub_all(struct bolt_tx *tx);
 
 /* A corrupt leaf of the record bucket whose contents are unknown. It held all records with keys in
  * [from, to). */

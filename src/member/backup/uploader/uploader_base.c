@@ -3,7 +3,8 @@
  * Uploads a base backup piece by piece, interleaved with the segments of the change log.
  *
  * A routine base backup is throttled to a fifth of a core. The first one, and one after a gap, uses
- * half a core, because nothing new can be restored until it completes.
+ * half a core, because nothing new can be restored until it completes. None pauses while the file
+ * grows by more than an eighth of what it has read.
  *
  * Invariant I1: pages that the view holds make the database file grow. The base backup is therefore
  * abandoned if it has held the view for UPLOADER_BASE_TIMEOUT_MS and the file has grown, or if
@@ -340,15 +341,36 @@ static void progress_log(struct backup_uploader *s, uint64_t now)
     }
 }
 
+/* Returns the bytes by which the file has grown while the base backup holds its view. */
+static uint64_t growth_bytes(const struct backup_uploader *s)
+{
+    int64_t rev;
+    if (s->base.view == NULL) {
+        return 0;
+    }
+    struct backend_view *newest = uploader_acquire_view(s, &rev);
+    uint64_t bytes = bolt_tx_size_bytes(backend_view_tx(newest));
+    backend_view_release(newest);
+    return bytes > s->base.writer.file_bytes ? bytes - s->base.writer.file_bytes : 0;
+}
+
+static uint64_t pause_factor(const struct backup_uploader *s)
+{
+    uint64_t read_bytes = (uint64_t)s->base.writer.name.piece * s->base.writer.piece_bytes;
+    if (growth_bytes(s) > read_bytes / UPLOADER_BASE_GROWTH_DIVISOR) {
+        return 0;
+    }
+    return s->has_base ? UPLOADER_PAUSE_FACTOR : UPLOADER_URGENT_PAUSE_FACTOR;
+}
+
 static void piece_done(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, job);
     uint64_t now = uploader_now_ms(s);
-    uint64_t pause_factor = s->has_base ? UPLOADER_PAUSE_FACTOR : UPLOADER_URGENT_PAUSE_FACTOR;
     uint64_t elapsed_ms = now - s->job_start_ms;
     uint64_t work_ms = elapsed_ms < UPLOADER_PIECE_MS ? elapsed_ms : UPLOADER_PIECE_MS;
     s->is_busy = false;
-    s->base.next_ms = now + pause_factor * work_ms;
+    s->base.next_ms = now + pause_factor(s) * work_ms;
     if (s->job_err != 0) {
         uploader_read_failed(s, UPLOADER_CALL_BASE);
         s->failed_piece = UINT32_MAX;
@@ -407,13 +429,8 @@ static bool is_view_too_costly(const struct backup_uploader *s, uint64_t now)
     if (i->view == NULL || now - i->start_ms <= UPLOADER_BASE_TIMEOUT_MS) {
         return false;
     }
-    int64_t rev;
-    struct backend_view *newest = uploader_acquire_view(s, &rev);
-    uint64_t bytes = bolt_tx_size_bytes(backend_view_tx(newest));
-    backend_view_release(newest);
     bool is_short = s->options.source.is_short_of_space(s->options.source.arg);
-    return bytes > i->writer.file_bytes +
-                       (is_short ? 0 : i->writer.file_bytes / UPLOADER_BASE_GROWTH_DIVISOR);
+    return growth_bytes(s) > (is_short ? 0 : i->writer.file_bytes / UPLOADER_BASE_GROWTH_DIVISOR);
 }
 
 void uploader_base_step(struct backup_uploader *s)
