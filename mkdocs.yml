@@ -109,6 +109,7 @@ nav:
       - how-to/containers.md
       - how-to/helm.md
       - how-to/hardware-and-tuning.md
+      - how-to/capacity.md
       - how-to/proxy.md
       - how-to/discovery.md
   - Reference:

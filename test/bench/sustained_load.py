@@ -115,7 +115,7 @@ class Run:
         print(f'{last["secs"]:6.0f} s  {rate("ops"):6.0f}/s  p99 {sorted(s["p99_us"] for s in window)[len(window) // 2] / 1e3:6.1f} ms '
               f'(worst second {worst("p99_us") / 1e3:6.1f})  RSS {last["rss_mib"]:5.0f} MiB  file {last["file"] / GB:5.2f} GB '
               f'({last["in_use"] / GB:5.2f} in use)  removed {rate("removed"):6.0f}/s  behind: watch {worst("watch_lag"):6}, '
-              f'backup {worst("backup_lag"):3.0f} s', flush=True)
+              f'backup {worst("backup_lag"):3.0f} s  failed {last["errors"]}', flush=True)
 
     def load_command(self):
         shape = ['--rate', self.args.rate, '--streams', 250] if self.args.rate else ['--streams', 50]
@@ -141,7 +141,7 @@ class Run:
                 compact_at, compact_to = compact_at + self.args.compact_every, revision(self.staying[0])
             if self.args.rate and not self.replacement and line['secs'] >= (self.args.secs - self.args.compact_every / 2) / 2:
                 self.replacement = pool.submit(self.replace_member)
-        if generator.wait() != 0:
+        if generator.wait() != 0 and 'op' not in line:
             raise SystemExit(f'cairn_load failed: {line}')
         if self.replacement:
             self.replacement.result()
@@ -198,12 +198,15 @@ def main():
     try:
         run = Run(t, args)
         try:
-            run.report(run.load(concurrent.futures.ThreadPoolExecutor(1)))
+            result = run.load(concurrent.futures.ThreadPoolExecutor(1))
+            run.report(result)
         finally:
             if run.samples:
                 run.draw(output / 'sustained.svg')
         run.verify()
         print('the backup is complete, and the members have equal hashes')
+        if result['errors']:
+            raise SystemExit(f'{result["errors"]} requests failed')
     finally:
         for log in t.dir.glob('*.log'):
             shutil.copy(log, output)
