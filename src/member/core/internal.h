@@ -207,7 +207,6 @@ struct core_sends {
     struct list ready;   /* for the next Ready */
     size_t running;      /* in a job or in the transport */
     uint64_t hold_ms;    /* the log is not compacted before this time */
-    bool has_kept_log;   /* a Raft snapshot has skipped its compaction */
     struct core_send_backoff {
         uint64_t to;       /* peer ID; 0: unused slot */
         unsigned failures; /* consecutive */
@@ -291,6 +290,7 @@ struct core {
     struct state_machine *machine;
     uint64_t now_ms;
     uint64_t save_retry_ms; /* earliest time of the next Raft snapshot */
+    bool has_kept_log;      /* the last Raft snapshot skipped its compaction */
     bool is_stopping;
     bool is_fenced;         /* implies is_stopping (stop.c) */
     bool is_short_of_space; /* requests that need disk space are rejected */

@@ -122,8 +122,8 @@ bool core_consume_db_replaced(struct core *c)
 
 void core_snapshot_maybe(struct core *c)
 {
-    if (c->sends.has_kept_log && !core_is_log_held(c)) {
-        c->sends.has_kept_log = false;
+    if (c->has_kept_log && !core_is_log_held(c)) {
+        c->has_kept_log = false;
         replica_force_save(c->replica, false);
     }
     if (replica_should_save(c->replica, state_machine_applied(c->machine)) &&
@@ -132,10 +132,10 @@ void core_snapshot_maybe(struct core *c)
         struct buf json = BUF_INIT;
         v2store_encode(&json, core_members(c),
                        apply_cluster_version(state_machine_applier(c->machine)));
-        c->sends.has_kept_log = core_is_log_held(c);
+        c->has_kept_log = core_is_log_held(c);
         /* Also during a hold, because a restart loads all entries after the newest snapshot. */
         replica_save_begin(c->replica, state_machine_applied(c->machine),
-                           state_machine_applied_term(c->machine), &json, c->sends.has_kept_log);
+                           state_machine_applied_term(c->machine), &json, c->has_kept_log);
     }
     replica_save_step(c->replica, backend_committed_index(state_machine_backend(c->machine)));
 }
