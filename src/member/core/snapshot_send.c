@@ -219,7 +219,6 @@ void core_sends_collect(struct core *c, struct core_ready *out)
     list_splice_back(&out->snapshots, &c->sends.ready);
 }
 
-/* The receiver of a snapshot needs the entries that follow it (T2). */
 /* Returns true if the recipient of a recent snapshot needs more entries than a compaction leaves. */
 static bool is_catching_up(const struct core *c, const struct raft_member_status *peer)
 {
@@ -233,6 +232,7 @@ static bool is_catching_up(const struct core *c, const struct raft_member_status
     return false;
 }
 
+/* The receiver of a snapshot needs the entries that follow it (T2). */
 bool core_is_log_held(const struct core *c)
 {
     struct raft_member_status peers[2 * RAFT_MEMBERS_MAX];

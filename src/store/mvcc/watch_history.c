@@ -9,7 +9,8 @@
  *
  * A chunk comes from the write buffer, or from a backend view through a job. A second job reads
  * the previous values: all of them for a chunk from the file, where a thousand reads would stall the
- * event loop, and otherwise the uncached ones. The chunk is then matched again, because the watchers may have changed.
+ * event loop, and otherwise the uncached ones. The chunk is then matched again, because the
+ * watchers may have changed.
  *
  * Invariants:
  * - C1: a chunk holds all events of the revisions [from, to].

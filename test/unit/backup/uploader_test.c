@@ -506,9 +506,15 @@ static void slow_segments_do_not_starve_a_base_backup(void **state)
     world_close(w);
 }
 
+static bool always(void *arg)
+{
+    (void)arg;
+    return true;
+}
+
 /* Runs a base backup that takes longer than its timeout, while clients write `written_kb`. Returns
  * true if it was abandoned in favor of a copy. */
-static bool long_base_backup_needs_copy(int written_kb)
+static bool long_base_backup_needs_copy(int written_kb, bool is_short_of_space)
 {
     struct world *w = world_open(1);
     const struct sim_bucket_faults slow = {.latency_min_ms = INTERVAL_MS,
@@ -520,6 +526,9 @@ static bool long_base_backup_needs_copy(int written_kb)
     backup_begin(w);
     mf_wait_ms(&w->m, UPLOADER_BASE_TIMEOUT_MS / 2);
     assert_true(w->backup.uploader->base.is_open);
+    if (is_short_of_space) {
+        w->backup.uploader->options.source.is_short_of_space = always;
+    }
     put_kilobytes(w, written_kb);
     mf_wait_ms(&w->m, UPLOADER_BASE_TIMEOUT_MS);
     assert_int_equal(w->backup.uploader->stats.bases, 0);
@@ -532,8 +541,9 @@ static bool long_base_backup_needs_copy(int written_kb)
 static void long_base_backup_is_abandoned_only_if_the_file_grows(void **state)
 {
     (void)state;
-    assert_false(long_base_backup_needs_copy(10));
-    assert_true(long_base_backup_needs_copy(500));
+    assert_false(long_base_backup_needs_copy(30, false));
+    assert_true(long_base_backup_needs_copy(500, false));
+    assert_true(long_base_backup_needs_copy(30, true));
 }
 
 /* The next uploader continues from the repository listing. */
