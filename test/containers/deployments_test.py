@@ -139,6 +139,42 @@ setsid ctr -n k8s.io run --net-host --read-only --mount type=bind,src=/var/lib/v
     assert node.sh(f'{run} etcd --version')[0].startswith(f'etcd Version: {image.etcd_versions()[minor]}\n')
 
 
+@pytest.mark.parametrize('minor', list(image.etcd_versions()))
+def test_join(t, minor):
+    """Three containers with the default command form a cluster with the built-in PKI, and one replaces its lost volume."""
+    node = node_with(t, minor)
+    members = {f'm{i}': f'127.0.0.{i + 1}' for i in (1, 2, 3)}
+    container = (f'ctr -n k8s.io run --rm --net-host --read-only --cwd /work '
+                 f'--mount type=bind,src=/var/lib/work,dst=/work,options=rbind:rw {{}} {image.etcd_image_name(minor)} {{}}')
+    client = container.format('', 'client cairnctl')
+    admin = (f'{client} --cacert=pki/member/ca.crt --cert=pki/admin.pem --key=pki/admin.pem '
+             f'--endpoints={",".join(f"https://{address}:2379" for address in members.values())}')
+
+    def start(name):
+        settings = (f'--env ETCD_NAME={name} --env ETCD_DATA_DIR=/work/{name} --env CAIRN_PKI_DIR=/work/pki/member '
+                    f'--env ETCD_LISTEN_CLIENT_URLS=https://{members[name]}:2379 '
+                    f'--env CAIRN_JOIN={",".join(map("=".join, members.items()))}')
+        node.sh(f'setsid {container.format(settings, name)} >> /var/log/container.log 2>&1 &')
+
+    def voters():
+        listed = json.loads(node.sh(f'{admin} member list -w json', ok=False)[0] or '{}').get('members', [])
+        return {m['ID'] for m in listed if not m.get('isLearner')}
+
+    node.sh(f'mkdir /var/lib/work; {client} pki init')
+    for name in members:
+        start(name)
+    node.sh(f'{admin} bootstrap; {admin} put a 1')
+    before = voters()
+    node.sh('ctr -n k8s.io task kill -s KILL m2')
+    node.wait_for('! ctr -n k8s.io containers info m2')
+    node.sh('rm -r /var/lib/work/m2')
+    start('m2')
+    node.until('m2 votes under a new ID', lambda: len(now := voters()) == 3 and now != before)
+    node.wait_for(f'{admin} endpoint health')
+    statuses = [e['Status'] for e in json.loads(node.sh(f'{admin} endpoint status -w json')[0])]
+    assert [(s['version'], s['header']['revision']) for s in statuses] == [(image.etcd_versions()[minor], 2)] * 3
+
+
 def test_copied_programs_keep_the_pin(t):
     """Some tools, such as kOps' etcd-manager, copy the programs out of the image and set their own environment."""
     files = image_files(image.archive_path(images(t.build), ARCH, '3.5'))

@@ -1,0 +1,110 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests features in combination: --join, the built-in PKI, authentication, an encrypted backup, a pinned version and a standby."""
+import pytest
+
+from backup_encrypt_test import key_pair
+from cairn_test import until
+from join import JoinCluster, JoinMember, Writers
+
+SECRET = 'the-password-of-everything'
+
+
+def encrypted_backup(t):
+    """Returns the flags of members that keep an encrypted backup, and may restore it."""
+    cert, key = key_pair(t, 'backup', ['rsa:2048'])
+    (t.dir / 'repository').mkdir()
+    return [f'--backup-to=file://{t.dir}/repository', '--backup-interval=1s', f'--backup-encrypt-to={cert}',
+            f'--restore-key-file={key}', '--bcrypt-cost=4']
+
+
+def bootstrap_with_users(c):
+    for m in c.members:
+        m.start()
+    c.ctl('bootstrap')
+    c.ctl('user', 'add', 'root', '--no-password')
+    c.ctl('user', 'add', 'alice:alice')
+    c.ctl('auth', 'enable')
+    c.ctl('put', 'secret', SECRET)
+
+
+def backup(c, *args, **kw):
+    return c.ctl('backup', *args, f'--backup-auth-key-file={c.dir}/backup-auth.key', **kw)
+
+
+def assert_has_data_and_users(c):
+    for m in c.members:
+        assert m.ctl('get', 'secret', '--print-value-only')[0] == SECRET + '\n'
+        assert 'permission denied' in m.ctl('get', 'secret', '--user=alice:alice', ok=False)[1]
+    c.assert_equal()
+
+
+def lose_and_restore(c):
+    """Deletes the data of all members, which then restore the backup by themselves."""
+    backup(c, 'wait')
+    revision = c.json('get', 'secret')['header']['revision']
+    for m in c.members:
+        m.wipe()
+        m.args.append('--restore=latest')
+    assert c.start().json('get', 'secret')['header']['revision'] > revision
+    assert_has_data_and_users(c)
+
+
+def replace_under_load(c, m):
+    with Writers(c) as writers:
+        before = c.listed()
+        c.wait_replaced(m.wipe().start(), before)
+    writers.check()
+    return writers
+
+
+def assert_backup_is_sound(c):
+    backup(c, 'wait')
+    backup(c, 'check', '--backup-key=backup.key')
+    until('a backup status without findings', lambda: c.ctl('backup', 'status', ok=False)[2] == 0)
+    assert not any(SECRET.encode() in f.read_bytes() for f in (c.t.dir / 'repository').rglob('*') if f.is_file())
+
+
+@pytest.mark.parametrize('pin', [pytest.param(None, marks=pytest.mark.nightly), '3.5'])
+def test_restored_cluster_replaces_a_member_and_is_restored_again(t, pin):
+    c = JoinCluster(t, args=encrypted_backup(t) + ([f'--compatibility-version={pin}'] if pin else []))
+    bootstrap_with_users(c)
+    lose_and_restore(c)
+    writers = replace_under_load(c, c.leader())
+    lose_and_restore(c)
+    writers.check()
+    assert all(f'"etcdcluster":"{pin or "3.7"}.0"' in m.get('/version')[1] for m in c.members)
+    assert_backup_is_sound(c)
+
+
+@pytest.mark.parametrize('is_forced', [pytest.param(False, marks=pytest.mark.nightly), True], ids=['planned', 'forced'])
+def test_promoted_standby_grows_replaces_itself_and_is_restored(t, is_forced):
+    c = JoinCluster(t, size=1, args=['--bcrypt-cost=4', '--compatibility-version=3.6'])
+    bootstrap_with_users(c)
+    source, = c.members
+
+    c.args, c.members = encrypted_backup(t), [standby := JoinMember(c, 'm4')]
+    standby.args = [f'--standby-of={source.url}', f'--standby-cacert={c.dir}/member/ca.crt',
+                    f'--standby-cert={c.dir}/admin.pem', f'--standby-key={c.dir}/admin.pem']
+    c.start()
+    source.ctl('put', 'followed', '1')
+    c.ctl('standby', 'verify')
+    assert_backup_is_sound(c)
+
+    if is_forced:
+        source.kill()
+    c.ctl('standby', 'promote', *(['--force', '--yes'] if is_forced else []))
+    source.wipe()
+    standby.args = []
+    c.members += [JoinMember(c, 'm5'), JoinMember(c, 'm6')]
+    with Writers(c) as writers:
+        for m in [m.start() for m in c.members[1:]]:
+            c.wait_replaced(m, {})
+    writers.check()
+    assert_has_data_and_users(c)
+
+    replace_under_load(c, standby)
+    lose_and_restore(c)
+    writers.check()
+    assert c.ctl('get', 'followed', '--print-value-only')[0] == '1\n'
+    assert all('"etcdcluster":"3.6.0"' in m.get('/version')[1] for m in c.members)
+    assert_backup_is_sound(c)
