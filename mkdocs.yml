@@ -125,6 +125,7 @@ nav:
       - reference/log.md
       - reference/differences.md
       - reference/conformance.md
+      - reference/test-results.md
       - reference/support.md
       - glossary.md
   - Internals:

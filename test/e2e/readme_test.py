@@ -65,6 +65,22 @@ def test_session(t):
     assert after > before + 900_000_000, (before, after)
 
 
+def test_standby(t):
+    """Runs the two blocks of "Try it without risk" against real etcd, which then reads the snapshot."""
+    etcd = t.reference('3.7')
+    t.run([str(ROOT / 'tools/certs.sh'), '.'])
+    start, check = re.findall(r'```sh\n(.*?)```', README, re.S)
+    source = 'https://127.0.0.1:12379'
+    client = f'build/bin/cairnctl --endpoints={source} --cacert=ca.crt --cert=client.crt --key=client.key'
+    typed = [f'{etcd["etcd"]} --listen-client-urls={source} --advertise-client-urls={source} --listen-peer-urls=http://127.0.0.1:12380 '
+             '--cert-file=server.crt --key-file=server.key --client-cert-auth --trusted-ca-file=ca.crt &',
+             f'until {client} put a 1; do sleep 0.1; done',
+             start.removeprefix('make programs\n').replace('https://etcd1:2379', source).rstrip() + ' &', IS_UP,
+             *check.splitlines(), f'{etcd["etcdutl"]} snapshot status snapshot.db -w json']
+    results = shell(t, typed)
+    assert all(rc == 0 for _, rc in results) and '"revision":2,' in results[-1][0], results
+
+
 def test_program(t):
     """Builds the example of the C client reference with the flags from pkg-config, and runs it."""
     if not all(shutil.which(p) for p in ('cc', 'pkg-config')):
