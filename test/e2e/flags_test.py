@@ -10,7 +10,7 @@ import signal
 import socket
 import time
 
-from cairn_test import HANG_S, Skip, free_port
+from cairn_test import HANG_S, ROOT, Skip, free_port
 
 
 def cairn(t, *args, env=None, name='cairn'):
@@ -78,6 +78,7 @@ def test_slow_requests_are_logged(t):
 
 
 def test_version(t):
+    commit = ['Commit'] if t.run([str(ROOT / 'tools/git_commit_id.sh'), ''], ok=False)[0].strip() else []  # none without git
     for name in ('cairn', 'etcd'):
         for flag in ('--version', '-version'):
             out, err, rc = cairn(t, flag, name=name)
@@ -86,7 +87,7 @@ def test_version(t):
             assert rows[0] == 'etcd Version: 3.7.1' and rows[1].startswith('Git SHA: '), rows
             assert rows[2].startswith('Go Version: ') and rows[3].startswith('Go OS/Arch: linux/'), rows
             ours = [row.split(': ')[0] for row in rows[4:]]
-            assert ours == ([] if name == 'etcd' else ['Cairn Version', 'Commit']), rows  # no commit without git
+            assert ours == ([] if name == 'etcd' else ['Cairn Version', *commit]), rows
 
 
 def test_help(t):
