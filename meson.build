@@ -25,6 +25,8 @@ endif
 add_project_link_arguments('-Wl,-z,relro,-z,now', language: 'c')
 
 if get_option('b_sanitize') != 'none'
+  # By default, UBSan only prints its finding, and the test passes.
+  add_project_arguments('-fno-sanitize-recover=all', language: 'c')
   # With sanitizers, gcc's flow analysis gives false warnings.
   add_project_arguments(cc.get_supported_arguments('-Wno-format-truncation', '-Wno-format-overflow',
     '-Wno-maybe-uninitialized', '-Wno-stringop-overflow'), language: 'c')
