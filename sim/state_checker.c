@@ -481,7 +481,9 @@ void state_checker_on_start(struct run *r, struct run_slot *s)
     s->base_index = core_applied_index(c);
     s->auth_seen = NULL;
     s->next_check = 0;
-    memset(s->terms, 0, s->term_count * sizeof(s->terms[0]));
+    if (s->term_count > 0) {
+        memset(s->terms, 0, s->term_count * sizeof(s->terms[0]));
+    }
     if (term < s->acked_entry.term ||
         (term == s->acked_entry.term && last < s->acked_entry.index)) {
         run_fail(r,
