@@ -80,7 +80,8 @@ void autopilot_response_decode(const struct net_response *response, const char *
     if (response->err == 0 && response->status == 404) {
         buf_append_cstr(
             &reason, "this member runs without --join, or is etcd or an older Cairn. The leader "
-                     "needs --join: add it, or run `cairnctl move-leader` to a member that has it");
+                     "needs --join: add it, or run `cairnctl move-leader` to a member that has it. "
+                     "Without a leader, neither helps. " AUTOPILOT_NO_QUORUM_ADVICE);
     } else if (response->err != 0 || response->status != 200) {
         autopilot_failure_describe(response, &reason);
     } else if (wire_pb_unpack(&cairnpb__join_response__descriptor, response->body, arena,
