@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests features in combination: --join, the built-in PKI, authentication, an encrypted backup, a pinned version and a standby."""
+import shutil
+
 import pytest
 
 from backup_encrypt_test import key_pair
@@ -76,16 +78,57 @@ def test_restored_cluster_replaces_a_member_and_is_restored_again(t, pin):
     assert_backup_is_sound(c)
 
 
+def start_standby(c):
+    """Starts a standby of the only member, with the same CAs. It replaces that member in `c`. Returns both."""
+    source, = c.members
+    source.join = source.entry
+    c.args, c.members = encrypted_backup(c.t), [standby := JoinMember(c, 'm4')]
+    credentials = install_credentials(c)
+    standby.args = [f'--standby-of={source.url}', f'--standby-cacert={credentials}/ca.crt',
+                    f'--standby-cert={credentials}/admin.pem', f'--standby-key={credentials}/admin.pem']
+    c.start()
+    return source, standby
+
+
+def install_credentials(c):
+    (directory := c.t.dir / 'source').mkdir(exist_ok=True)
+    for name in ('member/ca.crt', 'admin.pem'):
+        shutil.copy(c.dir / name, directory)
+    return directory
+
+
+def test_standby_follows_through_a_ca_rotation(t):
+    """Follows "Rotate the CAs" in docs/how-to/second-site.md."""
+    c = JoinCluster(t, size=1, args=['--bcrypt-cost=4'])
+    bootstrap_with_users(c)
+    source, standby = start_standby(c)
+
+    def reloads():
+        return standby.log().count('new connections use them","endpoint":"outgoing peer"')
+
+    for step in ('trust', 'switch', 'retire'):
+        assert 'standby' in source.ctl('pki', 'rotate-ca', step, '--wait=60s')[0]
+        c.update_clients()
+        before = reloads()
+        install_credentials(c)
+        source.install()
+        standby.install()
+        until('the standby has loaded the files', lambda: reloads() > before)
+        c.ctl('standby', 'status')
+    source.ctl('pki', 'rotate-ca', 'finish', '--wait=60s')
+    source.stop()
+    c.args = []
+    c.wait([source.start()])
+    source.ctl('put', 'after', '1')
+    until('the standby has reconnected', lambda: c.ctl('get', 'after', ok=False)[0] == 'after\n1\n')
+    assert_backup_is_sound(c)
+
+
 @pytest.mark.parametrize('is_forced', [pytest.param(False, marks=pytest.mark.nightly), True], ids=['planned', 'forced'])
 def test_promoted_standby_grows_replaces_itself_and_is_restored(t, is_forced):
     c = JoinCluster(t, size=1, args=['--bcrypt-cost=4', '--compatibility-version=3.6'])
     bootstrap_with_users(c)
-    source, = c.members
-
-    c.args, c.members = encrypted_backup(t), [standby := JoinMember(c, 'm4')]
-    standby.args = [f'--standby-of={source.url}', f'--standby-cacert={c.dir}/member/ca.crt',
-                    f'--standby-cert={c.dir}/admin.pem', f'--standby-key={c.dir}/admin.pem']
-    c.start()
+    source, standby = start_standby(c)
     source.ctl('put', 'followed', '1')
     c.ctl('standby', 'verify')
     assert_backup_is_sound(c)

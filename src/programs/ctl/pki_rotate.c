@@ -429,8 +429,8 @@ static void print_next(const struct rotation *r, enum phase done)
     }
     buf_printf(&r->c->out,
                "The step %s is written to %s. Next steps:\n"
-               "  1. Copy the files in %s to the --pki-dir of every member.\n"
-               "  2. %s\n"
+               "  1. Copy the files in %s to the --pki-dir of every member and standby.\n"
+               "  2. %s A standby is a client too.\n"
                "  3. Run `cairnctl pki rotate-ca %s`.\n",
                step_names[done], r->dir, r->member_dir, client_tasks[done], step_names[done + 1]);
 }
