@@ -285,7 +285,7 @@ SUITES = {
     'e2e-nightly': ('end-to-end tests marked nightly',
                     lambda r: r.pytest(['test/e2e'], 'nightly', parallel=2, timeout_s=NIGHTLY_HANG_S)),
     'interop': ('all tests against etcd 3.4 to 3.7, client libraries and S3 servers',
-                lambda r: r.pytest(['test/interop'], timeout_s=NIGHTLY_HANG_S)),
+                lambda r: r.pytest(['test/interop'], parallel=4, timeout_s=NIGHTLY_HANG_S)),
     'asan': ('unit tests, crash tests and simulator seeds with ASan and UBSan', asan),
     'tsan-unit': ('unit tests with ThreadSanitizer', tsan_unit),
     'analyze': ("clang-tidy's static analyzer", lambda r: r.make('analyze')),
