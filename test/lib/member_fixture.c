@@ -394,7 +394,7 @@ static int read_plan(struct member_fixture *m, struct mvcc_plan *plan, struct bu
     int err = 0;
     while (err == 0 || err == ERR_AGAIN) {
         buf_reserve(out, 4096);
-        struct mvcc_sink sink = {out->data, out->len, out->cap};
+        struct mvcc_sink sink = {out->data, out->len, out->len + 4096};
         err = mvcc_plan_next(plan, &sink);
         out->len = sink.len;
         if (err == 0) {
