@@ -52,7 +52,7 @@ class ClusterSide(side_by_side.Side):
         for value, name in self.names.items():
             text = text.replace(value, name)
         text = INITIAL_CLUSTER.sub(lambda m: ','.join(sorted(m.group(0).split(','))), text)
-        text = super().mask(text).replace('  ID', ' ID')  # short IDs are padded with a space
+        text = re.sub(' +ID', ' ID', super().mask(text))  # short IDs are padded with spaces
         return '\n'.join(sorted(text.split('\n')))
 
     def server(self, action, number):

@@ -165,7 +165,7 @@ def outcome(t, binary, settings, args, env):
     lines = []
     has_cert = 'cert-file: c.pem' in settings.lower()
     while time.monotonic() < end:
-        rc = p.poll()
+        rc, has_wal = p.poll(), (t.dir / 'm.etcd' / 'member' / 'wal').exists()  # before the lines, which precede both
         lines = (t.dir / 'out').read_text(errors='replace').splitlines()
         if rc is not None or any('starting an etcd server' in line for line in lines) and \
                 (not has_cert or any('starting with client TLS' in line for line in lines)):
@@ -173,12 +173,11 @@ def outcome(t, binary, settings, args, env):
         # If info messages are disabled or go elsewhere, the WAL directory shows that the member has started.
         # Environment variables are logged before the level applies.
         has_info = any('"info"' in line and 'environment variable' not in line for line in lines)
-        if not has_info and (t.dir / 'm.etcd' / 'member' / 'wal').exists():
+        if not has_info and has_wal:
             break
         time.sleep(0.01)
-    is_up = p.poll() is None or any('starting an etcd server' in line for line in lines)
-    rc = p.poll()
-    if rc is None:
+    is_up = rc is None or any('starting an etcd server' in line for line in lines)
+    if p.poll() is None:
         p.kill()
         p.wait(HANG_S)
     t.run(['rm', '-rf', str(t.dir / 'm.etcd')])

@@ -356,7 +356,7 @@ static int plan_read(struct test_node *n, struct mvcc_plan *plan, struct buf *ou
     int err = ERR_AGAIN;
     while (err == ERR_AGAIN) {
         buf_reserve(out, PIECE_BYTES);
-        struct mvcc_sink sink = {out->data, out->len, out->cap};
+        struct mvcc_sink sink = {out->data, out->len, out->len + PIECE_BYTES};
         err = mvcc_plan_next(plan, &sink);
         out->len = sink.len;
         if (err == ERR_COLD) {
