@@ -65,13 +65,13 @@ func (s *watchSide) read() {
 
 // take returns the next response, or nil on timeout.
 func (s *watchSide) take(wait time.Duration) (*pb.WatchResponse, error) {
+	end := time.Now().Add(wait) // before the timer starts, so that its only wakeup cannot come too early
 	timer := time.AfterFunc(wait, func() {
 		s.mutex.Lock()
 		s.more.Broadcast()
 		s.mutex.Unlock()
 	})
 	defer timer.Stop()
-	end := time.Now().Add(wait)
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	for len(s.queue) == 0 {
