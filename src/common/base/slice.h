@@ -70,7 +70,7 @@ static inline bool slice_contains_cstr(struct slice s, const char *text)
 /* Returns `s` without its first `n` bytes. Requires n <= s.len. */
 static inline struct slice slice_skip(struct slice s, size_t n)
 {
-    return (struct slice){s.data + n, s.len - n};
+    return n == 0 ? s : (struct slice){s.data + n, s.len - n}; /* NULL + 0 is undefined */
 }
 
 #endif
