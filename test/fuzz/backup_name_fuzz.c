@@ -44,6 +44,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         at = end + 1;
         end = strchr(at, '\n');
     }
+    if (target.kind == BACKUP_TO_TIME) {
+        target.revision = (int64_t)size; /* stands for the result of the time marks */
+    }
     struct backup_plan p;
     if (backup_plan_make(&l, target, &p, &error) == 0) {
         check_plan(&p);
