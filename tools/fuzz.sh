@@ -39,8 +39,11 @@ run_one() {
     # shellcheck disable=SC2086
     timeout $((secs + 120)) "build-fuzz/test/fuzz/$name" $options -max_total_time="$secs" -max_len=65536 \
         -rss_limit_mb=2048 -artifact_prefix="build-fuzz/corpus/$name-" "build-fuzz/corpus/$name" $seeds \
-        >"build-fuzz/$name.log" 2>&1 && return 0
-    echo "FAILED $name"
+        >"build-fuzz/$name.log" 2>&1
+    status=$?
+    undefined=$(grep -a 'runtime error:' "build-fuzz/$name.log" | grep -av 'applying zero offset to null pointer')
+    [ "$status" != 0 ] || [ -n "$undefined" ] || return 0
+    echo "FAILED $name $undefined"
     tail -40 "build-fuzz/$name.log"
 }
 export -f run_one
