@@ -174,6 +174,9 @@ def outcome(t, binary, settings, args, env):
         # Environment variables are logged before the level applies.
         has_info = any('"info"' in line and 'environment variable' not in line for line in lines)
         if not has_info and has_wal:
+            p.terminate()  # Cairn's log thread may not have written its lines yet
+            p.wait(HANG_S)
+            lines = (t.dir / 'out').read_text(errors='replace').splitlines()
             break
         time.sleep(0.01)
     is_up = rc is None or any('starting an etcd server' in line for line in lines)
