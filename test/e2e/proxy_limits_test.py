@@ -58,15 +58,19 @@ def test_burst_of_reads(t):
 
 
 def test_paused_streams_are_charged(t):
-    """Each unread snapshot queues 256 KiB for the client, and up to 1 MiB more in its upstream call."""
-    _, p = start(t, 1 << 20)
-    for key in 'bcd':
-        p.ctl('put', key, input='v' * (1 << 20))
-    silent, other = Client(p.port, window=0), Client(p.port)
-    for _ in range(150):
+    """Each unread snapshot queues 256 KiB for the client, and up to 1 MiB more in its upstream call.
+
+    The snapshot fits into these buffers, so the member finishes each one. Otherwise the member's own limit for the
+    proxy's connection might be reached first. The client's queues alone stay below the proxy's limit of 64 MiB.
+    """
+    s, p = start(t, 400 << 10)
+    silent = Client(p.port, window=0)
+    for count in range(1, 100):
         silent.open('/etcdserverpb.Maintenance/Snapshot', b'')
-        other.call(KV + 'Range', KEY)
-    until(lambda: 'bytes of unread responses' in p.log())
+        until(lambda: s.log().count('successfully sent database snapshot') == count or 'unread responses' in p.log())
+        if 'unread responses' in p.log():
+            break
+    assert 'bytes of unread responses' in p.log() and 'unread responses' not in s.log()
     p.ctl('put', 'a', 'b')
 
 
