@@ -33,6 +33,8 @@ SETS = {
 }
 # The end-to-end tests most likely to catch a regression that clients would see. They need neither Go nor a browser.
 BASIC = [f'test/e2e/{name}_test.py' for name in ('kubernetes_runbook', 'single_member', 'watch', 'lease', 'flags')]
+# These files take 20 to 40 minutes each, mostly waiting. They start first, so that the others run in the meantime.
+SLOWEST = [f'test/interop/{name}_test.py' for name in ('side_by_side', 'mixed', 'diff_watch', 'standby_etcd')]
 # Timeouts detect hangs. They are generous, because no test measures speed.
 HANG_S = 900
 NIGHTLY_HANG_S = 6 * 3600
@@ -191,7 +193,7 @@ class Runner:
             return Result().fail(self.suite, f'collecting the tests ended with status {r.returncode}', r.stdout + r.stderr)
         files = collections.Counter(line.split('::')[0] for line in r.stdout.split('\n\n')[0].splitlines() if '::' in line)
         jobs = []
-        for file, expected in files.items():
+        for file, expected in sorted(files.items(), key=lambda item: item[0] not in SLOWEST):
             junit = self.path(file, '.xml')
             count = functools.partial(test_results.of_pytest, file, junit=junit, expected=expected)
             jobs.append(Job(file, [*pytest, '-v', f'--junitxml={junit}', file], count, timeout_s, env or {}))
@@ -285,7 +287,7 @@ SUITES = {
     'e2e-nightly': ('end-to-end tests marked nightly',
                     lambda r: r.pytest(['test/e2e'], 'nightly', parallel=2, timeout_s=NIGHTLY_HANG_S)),
     'interop': ('all tests against etcd 3.4 to 3.7, client libraries and S3 servers',
-                lambda r: r.pytest(['test/interop'], parallel=4, timeout_s=NIGHTLY_HANG_S)),
+                lambda r: r.pytest(['test/interop'], parallel=5, timeout_s=NIGHTLY_HANG_S)),
     'asan': ('unit tests, crash tests and simulator seeds with ASan and UBSan', asan),
     'tsan-unit': ('unit tests with ThreadSanitizer', tsan_unit),
     'analyze': ("clang-tidy's static analyzer", lambda r: r.make('analyze')),
