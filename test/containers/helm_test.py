@@ -89,7 +89,8 @@ class Release:
 
     def lose_volumes(self, *numbers):
         claims, pods = (' '.join(f'{prefix}cairn-{i}' for i in numbers) for prefix in ('data-', ''))
-        self.sh(f'kubectl delete pvc {claims} --wait=false; kubectl delete pod {pods}')
+        # kubectl may wait forever for several pods that are created again: kubernetes/kubernetes#135562.
+        self.sh(f'kubectl delete pvc {claims} --wait=false; kubectl delete pod {pods} --wait=false')
 
     def wait_for_log(self, pod, text):
         self.node.wait_for(f'grep -q "{text}" <(kubectl logs {pod})')

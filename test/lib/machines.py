@@ -214,8 +214,12 @@ class Machine:
         env.update(HOME='/root', ETCDCTL_API='3', BUILD=self.site.t.build.name)
         root = [] if self.group or self.cgroups else ['chroot', str(self.base / 'root')]
         command = self.enter(*root, 'bash', '-euo', 'pipefail', '-c', f'cd {cwd}\n{text}')
-        r = subprocess.run(command, env=env, capture_output=True, text=True, errors='replace', timeout=HANG_S,
-                           stdin=subprocess.DEVNULL)
+        try:
+            r = subprocess.run(command, env=env, capture_output=True, text=True, errors='replace', timeout=HANG_S,
+                               stdin=subprocess.DEVNULL)
+        except subprocess.TimeoutExpired as e:
+            output = ((e.stdout or b'') + (e.stderr or b'')).decode(errors='replace')
+            raise Failed(f'on {self.name}, timed out:\n{text}\n---- output\n{output}') from None
         if ok and r.returncode != 0:
             raise Failed(f'on {self.name}, rc {r.returncode}:\n{text}\n---- stdout\n{r.stdout}---- stderr\n{r.stderr}')
         return r.stdout, r.stderr, r.returncode
