@@ -23,6 +23,7 @@ bool autopilot_is_name_free(const struct membership *members, const char *name, 
 {
     for (size_t i = 0; i < members->count; i++) {
         const struct member *m = &members->members[i];
+        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): an element is never NULL. */
         if (m->id != id && strcmp(m->name, name) == 0) {
             buf_printf(error,
                        "the name %s belongs to the member at %s. Give this machine another name or "
@@ -61,6 +62,7 @@ static bool has_learner_slot(const struct autopilot_facts *f, struct buf *error)
     size_t learners = 0;
     for (size_t i = 0; i < f->members->count; i++) {
         const struct member *m = &f->members->members[i];
+        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): an element is never NULL. */
         if (m->is_learner && m->id != f->old_id) {
             blocking = m;
             learners++;

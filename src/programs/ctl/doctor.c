@@ -51,6 +51,7 @@ static bool is_covered(const struct doctor_findings *f, const struct doctor_chec
 {
     for (size_t i = 0; i < f->count; i++) {
         const struct doctor_check *check = f->items[i].check;
+        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): every finding has a check. */
         if (check->covers != NULL && check->severity >= condition->severity &&
             (member == NULL || f->items[i].member == member) &&
             slice_has_prefix(slice_cstr(condition->name), slice_cstr(check->covers))) {

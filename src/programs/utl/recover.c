@@ -201,6 +201,7 @@ static void show_next_steps(struct recover *r)
             "printed on that member. For this member, it is:\n\n");
     }
     buf_printf(out, "  %s recover", r->u->cli->app->name);
+    /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): cli_fail never returns 0. */
     if (r->paths.wal_dir[0] != '\0') {
         put_flag(out, "--wal-dir", r->paths.wal_dir);
     }

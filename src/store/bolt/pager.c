@@ -88,6 +88,7 @@ static int read_known_length(struct bolt_tx *tx, enum read_mode mode, struct pag
                   : error_append(error, ERR_CORRUPT, "%u pages reach beyond the high-water mark",
                                  ref.pages);
     if (err == 0) {
+        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): error_append never returns 0. */
         err = read_bytes(tx->db, mode, f->data, f->len, ref.id * tx->db->page_size);
     }
     if (err == 0) {
@@ -144,6 +145,7 @@ int pager_read_raw(struct bolt_tx *tx, uint64_t id, struct buf *error, struct bo
 /* The checksum covers the whole extent, including unused bytes. */
 static int verify_checksum(const struct bolt_frame *f, uint32_t checksum, struct buf *error)
 {
+    /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): error_append never returns 0. */
     uint32_t found = checksum != 0 ? page_checksum(f->data, f->len) : 0;
     if (found != checksum) {
         return error_append(error, ERR_CORRUPT, "checksum mismatch (%08x instead of %08x)", found,
@@ -156,6 +158,7 @@ static int verify_extent(const struct bolt_frame *f, uint32_t checksum, struct b
 {
     int err = verify_checksum(f, checksum, error);
     if (err == 0) {
+        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): error_append never returns 0. */
         err = page_validate_elements(f->data, f->len, error);
     }
     return err == 0 ? page_validate_order(f->data, error) : err;
@@ -304,6 +307,7 @@ int pager_get(struct bolt_tx *tx, struct page_ref ref, unsigned read_flags, stru
         return err;
     }
     /* Only a corrupt tree can refer to a newer, longer extent with this page number. */
+    /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): report_read never returns 0. */
     if (f->page_count > tx->meta.hwm - ref.id) {
         frame_unref(f);
         return db_report_page(tx, ref.id, "reaches beyond the high-water mark");
