@@ -111,9 +111,10 @@ static bool field_at(struct hpack_decoder *d, uint32_t index, struct hpack_field
         return true;
     }
     struct hpack_entry *e = entry_at(d, d->count - (index - HPACK_STATIC_COUNT));
-    const uint8_t *name = d->bytes.data + (uint32_t)(e->offset - d->base);
-    *out = (struct hpack_field){slice_make(name, e->name_len),
-                                slice_make(name + e->name_len, e->value_len), e->tag, &e->tag};
+    struct slice name = slice_skip(buf_slice(&d->bytes), (uint32_t)(e->offset - d->base));
+    struct slice value = slice_skip(name, e->name_len);
+    *out = (struct hpack_field){slice_make(name.data, e->name_len),
+                                slice_make(value.data, e->value_len), e->tag, &e->tag};
     return true;
 }
 

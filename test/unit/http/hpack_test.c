@@ -206,6 +206,21 @@ static void nghttp2_decodes_our_output(void **state)
     hpack_encoder_deinit(&e);
 }
 
+/* The table has no buffer yet. Clang's UBSan reports any arithmetic on that null pointer. */
+static void indexes_an_empty_field(void **state)
+{
+    (void)state;
+    struct hpack_decoder d;
+    struct buf block = BUF_INIT, text = BUF_INIT;
+    hpack_decoder_init(&d);
+    unhex("400000be", &block);
+    assert_int_equal(hpack_decode(&d, buf_slice(&block), append_field, &text), 0);
+    assert_string_equal(buf_cstr(&text), "=\n=\n");
+    hpack_decoder_deinit(&d);
+    buf_deinit(&block);
+    buf_deinit(&text);
+}
+
 static void rejects_malformed_blocks(void **state)
 {
     (void)state;
@@ -236,9 +251,8 @@ static void rejects_malformed_blocks(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(decodes_rfc_examples),
-        cmocka_unit_test(decodes_nghttp2_output),
-        cmocka_unit_test(nghttp2_decodes_our_output),
+        cmocka_unit_test(decodes_rfc_examples),       cmocka_unit_test(decodes_nghttp2_output),
+        cmocka_unit_test(nghttp2_decodes_our_output), cmocka_unit_test(indexes_an_empty_field),
         cmocka_unit_test(rejects_malformed_blocks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
