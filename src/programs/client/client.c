@@ -428,14 +428,21 @@ static void end_by_deadline(struct client_call *call)
 
 /* ---- token renewal ---- */
 
-static bool needs_new_token(const struct client_call *call, const struct grpc_status *status)
+/* USER_EMPTY: authentication was enabled after a login that returned no token. The Maintenance
+ * methods of etcd 3.5, such as HashKV and Snapshot, return its internal texts. */
+static bool is_token_error(const struct grpc_status *status)
 {
     int err = error_of(status);
-    /* USER_EMPTY: authentication was enabled after a login that returned no token. */
+    return err == ERR_RPC_INVALID_AUTH_TOKEN || err == ERR_RPC_AUTH_OLD_REVISION ||
+           err == ERR_RPC_USER_EMPTY ||
+           slice_equal(status->message, SLICE_LIT("auth: invalid auth token")) ||
+           slice_equal(status->message, SLICE_LIT("auth: user name is empty"));
+}
+
+static bool needs_new_token(const struct client_call *call, const struct grpc_status *status)
+{
     return call->client->user != NULL && call->logins < CLIENT_LOGINS_MAX && !call->has_message &&
-           !has_external_token(call) &&
-           (err == ERR_RPC_INVALID_AUTH_TOKEN || err == ERR_RPC_AUTH_OLD_REVISION ||
-            err == ERR_RPC_USER_EMPTY);
+           !has_external_token(call) && is_token_error(status);
 }
 
 static void on_token(void *arg, struct slice msg)

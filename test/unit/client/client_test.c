@@ -397,9 +397,8 @@ static void rejects_invalid_configuration(void **state)
     assert_int_equal(client_create(&conf, &c), ERR_INVALID);
 }
 
-static void invalid_token_triggers_a_login(void **state)
+static void check_logins_after(enum grpc_code code, const char *text)
 {
-    (void)state;
     static const uint8_t token[] = {0x12, 3, 'a', '.', '1'};
     struct result r = {0};
     struct client *c = fixture_client(1);
@@ -410,19 +409,26 @@ static void invalid_token_triggers_a_login(void **state)
     channel_up(0);
     for (size_t i = 0; i < CLIENT_LOGINS_MAX; i++) {
         struct grpc_client_call *login = &calls[2 * i + 1];
-        end_call(&calls[2 * i], GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token", true);
+        end_call(&calls[2 * i], code, text, true);
         assert_int_equal(call_count, 2 * i + 2);
         assert_int_equal(r.done, 0);
         login->ops->on_message(login->arg, login, slice_make(token, sizeof(token)));
         end_call(login, GRPC_OK, "", true);
         assert_int_equal(call_count, 2 * i + 3);
     }
-    end_call(&calls[2 * CLIENT_LOGINS_MAX], GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token",
-             true);
+    end_call(&calls[2 * CLIENT_LOGINS_MAX], code, text, true);
     assert_int_equal(call_count, 2 * CLIENT_LOGINS_MAX + 1); /* logins are limited */
     assert_int_equal(r.done, 1);
-    assert_int_equal(r.code, GRPC_UNAUTHENTICATED);
+    assert_int_equal(r.code, code);
     client_destroy(c);
+}
+
+static void invalid_token_triggers_a_login(void **state)
+{
+    (void)state;
+    check_logins_after(GRPC_UNAUTHENTICATED, "etcdserver: invalid auth token");
+    check_logins_after(GRPC_UNKNOWN, "auth: invalid auth token"); /* HashKV of etcd 3.5 */
+    check_logins_after(GRPC_UNKNOWN, "auth: user name is empty");
 }
 
 int main(void)
