@@ -101,7 +101,9 @@ class Standby(Server):
         self.args += args
 
     def ctl(self, *args, **kw):
-        return super().ctl(*args, *([ROOT_USER] if self.source.has_auth else []), **kw)
+        # Each login is a write, and some tests log in thousands of times. The default allows the disk only 2 s.
+        login = [ROOT_USER, f'--dial-timeout={HANG_S}s'] if self.source.has_auth else []
+        return super().ctl(*args, *login, **kw)
 
     def revision(self):
         return self.json('get', 'x', '--consistency=s')['header']['revision']

@@ -301,7 +301,8 @@ void error_hint_explain(const struct error_hint_input *t, struct buf *text, stru
     } else if (up != NULL && t->is_deadline) {
         buf_printf(text, "%s is reachable, but the request timed out (context deadline exceeded)",
                    up->addr);
+        /* --dial-timeout limits the login of --user. */
         buf_append_cstr(advice, "  Run `cairnctl doctor` to find the cause, or wait longer with "
-                                "--command-timeout=30s.\n");
+                                "--command-timeout=30s --dial-timeout=30s.\n");
     }
 }

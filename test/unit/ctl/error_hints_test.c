@@ -150,6 +150,7 @@ static void server_errors_get_hints(void **state)
     t.has_no_leader = false;
     error_hint_explain(&t, &text, &hint);
     assert_non_null(strstr(buf_cstr(&text), "context deadline exceeded"));
+    assert_non_null(strstr(buf_cstr(&hint), "--dial-timeout=30s")); /* for a slow login */
     t = (struct error_hint_input){.endpoints = &e, .count = 1, .err = ERR_RPC_REQUEST_TOO_LARGE};
     error_hint_explain(&t, &text, &hint);
     assert_non_null(strstr(buf_cstr(&hint), "--max-request-bytes"));
