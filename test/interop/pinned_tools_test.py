@@ -198,6 +198,11 @@ class Comparison:
             self.problems.append(f'line {result.row.number}: {result.row.line}\n'
                                  f'--- ours\n{result.ours}--- theirs\n{result.theirs}')
 
+    def await_version(self, version=None):
+        """Waits for a cluster version, by default the servers' own. etcd adjusts it every 4 s."""
+        expected = f'"etcdcluster":"{version or self.version}.0"'
+        until(expected, lambda: all(expected in server.get('/version')[1] for server in self.servers))
+
     def find_learner(self):
         for side, server in zip(self.sides, self.servers):
             side.kept['learner'] = next(f'{m["ID"]:x}' for m in server.json('member', 'list')['members']
@@ -234,7 +239,7 @@ def test_every_command_in_format(t, version, output_format):
     c = Comparison(t, version)
     for row in side_by_side.read_list(FORMAT_COMMANDS):
         if isinstance(row, list):
-            {'find-learner': c.find_learner, 'start-learner': c.start_learner}[row[0]]()
+            getattr(c, row[0].replace('-', '_'))(*row[1:])
         elif row.program == 'etcdctl' or '--hex' not in output_format:
             is_unordered = row.words[0] == 'member'
             c.run(with_format(row, output_format), is_unordered)
