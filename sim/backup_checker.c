@@ -213,7 +213,20 @@ static void check_quorum_hash(struct checker *e, struct backup_timeline timeline
     buf_deinit(&error);
 }
 
-/* Returns the end of this cluster's timeline. The repository may also hold earlier clusters. */
+/* Returns true if timelines[i] is a timeline of this cluster or an ancestor of one. */
+static bool is_in_lineage(const struct backup_timeline_info *timelines, size_t count, size_t i,
+                          uint64_t cluster_id)
+{
+    for (size_t k = i; k < count; k++) {
+        if (timelines[k].timeline.cluster_id == cluster_id &&
+            backup_timeline_descends(timelines, count, &timelines[k], &timelines[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the end of this cluster's timeline. The repository may also hold unrelated clusters. */
 static struct backup_timeline_info own_timeline_end(struct checker *e)
 {
     struct run *r = e->r;
@@ -222,19 +235,21 @@ static struct backup_timeline_info own_timeline_end(struct checker *e)
     size_t count = 0, own_count = 0, chosen;
     struct buf error = BUF_INIT;
     int err = backup_fetch_timelines(&e->f, &ends, &count, &error);
+    struct backup_timeline_info *lineage = mem_alloc((count + 1) * sizeof(*lineage));
     for (size_t i = 0; i < count; i++) {
-        if (ends[i].timeline.cluster_id == cluster_id) {
-            ends[own_count++] = ends[i];
+        if (is_in_lineage(ends, count, i, cluster_id)) {
+            lineage[own_count++] = ends[i];
         }
     }
-    /* A child timeline starts where a compaction has removed the proof that the head belongs to
-     * this cluster. */
-    err = err != 0 ? err : backup_timeline_choose(ends, own_count, 0, &chosen, &error);
-    own = err == 0 ? ends[chosen] : own;
+    /* A new timeline starts where a compaction has removed the proof that the head belongs to this
+     * cluster. It is a child of the old one or, right after a restore, its sibling. */
+    err = err != 0 ? err : backup_timeline_choose(lineage, own_count, 0, &chosen, &error);
+    own = err == 0 ? lineage[chosen] : own;
     if (own.revision != model_rev(r->model)) {
         run_fail(r, "B8: `latest` is the cluster's current revision, not %" PRId64 ": %s",
                  own.revision, buf_cstr(&error));
     }
+    mem_free(lineage);
     mem_free(ends);
     buf_deinit(&error);
     return own;
