@@ -143,7 +143,7 @@ MUTANTS = [
      [('src/store/lease/lessor.c', ' || lease->last_checkpoint_seq > cleared_seq)', ' || cleared_seq > lease->last_checkpoint_seq)')]),
     ('lease-never-expires', '* leases of a follower that becomes leader never expire', 'leases-leader-changes',
      [('src/store/lease/lessor.c', 'if (lease->expiry_ms == NEVER) {', 'if (lease->expiry_ms != NEVER) {')]),
-    ('catch-up-own-disk', 'past bug 1: entries that the local WAL lacks do not count as committed', 'wal-lags-commit',
+    ('catch-up-own-disk', 'past bug 1: entries that the local WAL lacks do not count as committed', 'core/lease',
      [('src/member/core/read.c', 'r->wait = st.hard.commit;',
        'r->wait = st.hard.commit < replica_durable_index(c->replica) ? st.hard.commit : replica_durable_index(c->replica);')]),
     ('stop-waits-for-ever', 'past bug 2: a joining member with no entries cannot stop', 'membership-changes',
