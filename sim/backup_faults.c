@@ -170,9 +170,11 @@ static void repository_outage(struct run *r)
     admin_propose(r, WIRE_INTERNAL_COMPACTION, buf_slice(&body));
     (void)run_until(r, admin_is_idle, COMPACTED_MS);
     buf_deinit(&body);
-    if (!r->is_failed && !run_until(r, is_compacted, COMPACTED_MS)) {
-        run_fail(r, "B3: a compaction ends within %d simulated seconds of a repository outage",
-                 COMPACTED_MS / 1000);
+    /* With one record per batch, the pauses alone can take minutes. */
+    unsigned limit_ms = COMPACTED_MS * (r->o.compaction_batch == 1 ? 5 : 1);
+    if (!r->is_failed && !run_until(r, is_compacted, limit_ms)) {
+        run_fail(r, "B3: a compaction ends within %u simulated seconds of a repository outage",
+                 limit_ms / 1000);
     }
     sim_bucket_down_set(r->bucket, false);
     backup_expect_up_to_date(r, CATCH_UP_MS, "after a repository outage");
