@@ -15,6 +15,7 @@
 
 #include "core/components.h"
 #include "backup/uploader/agent_internal.h"
+#include "base/rate_limiter.h"
 #include "sim/bucket.h"
 #include "sim/run.h"
 
@@ -157,6 +158,18 @@ static bool is_compacted(struct run *r)
     return true;
 }
 
+/* The members run with the minimum rate of background I/O. A compaction reads the file twice. */
+static uint64_t compaction_io_ms(struct run *r)
+{
+    uint64_t bytes = 0;
+    for (unsigned i = 0; i < r->slot_count; i++) {
+        if (slot_is_ready(&r->slots[i])) {
+            bytes = u64_max(bytes, backend_size_bytes(core_backend(slot_core(&r->slots[i]))));
+        }
+    }
+    return 2 * bytes * 1000 / RATE_LIMITER_MIN_BYTES;
+}
+
 /* Writes and compacts while nothing can be uploaded. */
 static void repository_outage(struct run *r)
 {
@@ -170,11 +183,11 @@ static void repository_outage(struct run *r)
     admin_propose(r, WIRE_INTERNAL_COMPACTION, buf_slice(&body));
     (void)run_until(r, admin_is_idle, COMPACTED_MS);
     buf_deinit(&body);
-    /* With one record per batch, the pauses alone can take minutes. */
-    unsigned limit_ms = COMPACTED_MS * (r->o.compaction_batch == 1 ? 5 : 1);
+    uint64_t limit_ms = COMPACTED_MS + compaction_io_ms(r);
     if (!r->is_failed && !run_until(r, is_compacted, limit_ms)) {
-        run_fail(r, "B3: a compaction ends within %u simulated seconds of a repository outage",
-                 limit_ms / 1000);
+        run_fail(
+            r, "B3: a compaction ends within %" PRIu64 " simulated seconds of a repository outage",
+            limit_ms / 1000);
     }
     sim_bucket_down_set(r->bucket, false);
     backup_expect_up_to_date(r, CATCH_UP_MS, "after a repository outage");
