@@ -68,7 +68,7 @@ def shrink_rounds(t, client, server):
     put_large_values(server)
     t.run(churn_command(t, client, server, 30, OPS // 2))  # these records land after the large values
     server.ctl('del', 'big/', '--prefix')
-    server.ctl('compaction', str(server.json('get', 'x')['header']['revision']), '--physical')
+    server.ctl('compaction', str(server.json('get', 'x')['header']['revision']), '--physical', f'--command-timeout={HANG_S}s')
     for number in range(SHRINK_KILLS):
         defrag = subprocess.Popen([str(t.bin('cairnctl')), '--endpoints', server.endpoint, 'defrag'],
                                   stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
