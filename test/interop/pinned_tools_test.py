@@ -162,6 +162,10 @@ def protobuf_text(data):
     return b'{%s}' % b' '.join(b'%d: %s' % pair for pair in values)
 
 
+def await_cluster_version(server, version):
+    until(f'the cluster has version {version}', lambda: f'"etcdcluster":"{version}.0"' in server.get('/version')[1])
+
+
 class Comparison:
     """Two equal etcd servers, one for Cairn's tools and one for the real ones, and the outcomes so far."""
 
@@ -200,8 +204,8 @@ class Comparison:
 
     def await_version(self, version=None):
         """Waits for a cluster version, by default the servers' own. etcd adjusts it every 4 s."""
-        expected = f'"etcdcluster":"{version or self.version}.0"'
-        until(expected, lambda: all(expected in server.get('/version')[1] for server in self.servers))
+        for server in self.servers:
+            await_cluster_version(server, version or self.version)
 
     def find_learner(self):
         for side, server in zip(self.sides, self.servers):
@@ -299,7 +303,7 @@ def test_golden_output(t, version, tools):
     peer = 'http://localhost:2380'  # only advertised; it makes the IDs constant
     server = t.server(args=['--compatibility-version', version, '--initial-advertise-peer-urls', peer,
                             '--initial-cluster', f'default={peer}']).start()
-    until('the cluster has its version', lambda: f'"etcdcluster":"{version}.0"' in server.get('/version')[1])
+    await_cluster_version(server, version)
     programs = our_tools(t) if tools == 'cairn' else etcd_programs(t, version)
     side = side_by_side.Side(programs, server, t.dir, [(PIN, version)])
     text = ''
