@@ -66,7 +66,7 @@ def test_session(t):
 
 
 def test_standby(t):
-    """Runs the two blocks of "Try it without risk" against real etcd, which then reads the snapshot."""
+    """Runs the two blocks of "Try it beside etcd" against real etcd, which then reads the snapshot."""
     etcd = t.reference('3.7')
     t.run([str(ROOT / 'tools/certs.sh'), '.'])
     start, check = re.findall(r'```sh\n(.*?)```', README, re.S)
