@@ -2,23 +2,22 @@
  *
  * Validation of a Txn (client-api 2.1.5, steps 2-5).
  *
- * etcd detects overlapping writes by merging put sets and delete interval trees at each nesting
- * level. That is too slow for 250,000 operations in 100 levels, so this file uses an equivalent
- * rule.
+ * Two puts of the same key conflict, and so do a put and a delete of its key. The exception is a pair
+ * in opposite branches of one nested Txn. etcd overlooks from-key deletes and deletes in a later
+ * nested Txn. It then writes a key twice in one revision, and can exit after a compaction at that
+ * revision.
  *
- * Traverse a branch in this order: its deletes, its nested Txns (success, then failure), its puts.
- * Two puts of the same key conflict, and so does a put in the range of an earlier delete. The
- * exception is a pair in opposite branches of one nested Txn.
- *
- * Puts are sorted by key, and equal neighbors are traced up to their common ancestor. Deletes
- * become intervals over the sorted puts, counted in a Fenwick tree during a second traversal. The
- * deletes of a success branch are subtracted while its failure branch is traversed.
+ * The check must handle 250,000 operations in 100 levels. Puts are sorted by key, and equal neighbors
+ * are traced up to their common ancestor. Deletes become intervals over the sorted puts, counted in
+ * a Fenwick tree. A second traversal subtracts the deletes of a branch while it visits the opposite
+ * one.
  *
  * Recursion is bounded by WIRE_TXN_DEPTH_MAX.
  */
 #include <stdlib.h>
 
 #include "base/err.h"
+#include "mvcc/keyindex.h"
 #include "mvcc/txn.h"
 
 /* ---- individual operations ---- */
@@ -71,7 +70,10 @@ static int op_validate(const struct wire_op *op, const struct compat_rules *rule
 struct branch {
     uint32_t parent; /* the branch that contains this branch's Txn */
     uint32_t depth;
-    uint32_t txn; /* Txn number, shared by its two branches */
+    uint32_t txn;     /* Txn number, shared by its two branches */
+    uint32_t next;    /* the branch after this one and its descendants */
+    uint32_t dels_lo; /* these contain the deletes [dels_lo, dels_hi) */
+    uint32_t dels_hi;
 };
 
 struct put {
@@ -81,8 +83,7 @@ struct put {
 };
 
 struct del {
-    struct slice key;
-    struct slice end;
+    const struct wire_delete_req *req;
     uint32_t lo; /* covers the sorted puts [lo, hi) */
     uint32_t hi;
 };
@@ -97,9 +98,7 @@ struct overlap {
     uint32_t puts_len;
     uint32_t dels_len;
     uint32_t txns;
-    uint32_t dels_at; /* next delete and next put of the second traversal */
-    uint32_t puts_at;
-    bool has_conflict;
+    uint32_t puts_at; /* next put of the second traversal */
 };
 
 struct counts {
@@ -128,25 +127,22 @@ static void ops_collect(struct overlap *o, const struct wire_op *ops, size_t cou
 {
     uint32_t self = o->branches_len++;
     uint32_t depth = self == 0 ? 0 : o->branches[parent].depth + 1;
-    o->branches[self] = (struct branch){parent, depth, txn};
+    o->branches[self] =
+        (struct branch){.parent = parent, .depth = depth, .txn = txn, .dels_lo = o->dels_len};
     for (size_t i = 0; i < count; i++) {
         if (ops[i].kind == WIRE_OP_DELETE) {
-            o->dels[o->dels_len++] = (struct del){ops[i].del.key, ops[i].del.range_end, 0, 0};
-        }
-    }
-    for (size_t i = 0; i < count; i++) {
-        if (ops[i].kind == WIRE_OP_TXN) {
+            o->dels[o->dels_len++] = (struct del){.req = &ops[i].del};
+        } else if (ops[i].kind == WIRE_OP_TXN) {
             uint32_t id = ++o->txns;
             ops_collect(o, ops[i].txn->success, ops[i].txn->success_count, self, id);
             ops_collect(o, ops[i].txn->failure, ops[i].txn->failure_count, self, id);
-        }
-    }
-    for (size_t i = 0; i < count; i++) {
-        if (ops[i].kind == WIRE_OP_PUT) {
+        } else if (ops[i].kind == WIRE_OP_PUT) {
             o->puts[o->puts_len] = (struct put){ops[i].put.key, self, o->puts_len};
             o->puts_len++;
         }
     }
+    o->branches[self].next = o->branches_len;
+    o->branches[self].dels_hi = o->dels_len;
 }
 
 static int put_order(const void *x, const void *y)
@@ -225,11 +221,10 @@ static bool fenwick_is_covered(const struct overlap *o, uint32_t at)
     return sum > 0;
 }
 
-static void dels_add_coverage(struct overlap *o, uint32_t from, uint32_t to, int32_t n)
+static void dels_add_coverage(struct overlap *o, uint32_t branch, int32_t n)
 {
-    ensure(from <= to);
-    ensure(to <= o->dels_len);
-    for (uint32_t i = from; i < to; i++) {
+    ensure(branch < o->branches_len);
+    for (uint32_t i = o->branches[branch].dels_lo; i < o->branches[branch].dels_hi; i++) {
         if (o->dels[i].lo < o->dels[i].hi) {
             fenwick_add(o, o->dels[i].lo, n);
             fenwick_add(o, o->dels[i].hi, -n);
@@ -237,43 +232,40 @@ static void dels_add_coverage(struct overlap *o, uint32_t from, uint32_t to, int
     }
 }
 
-static void dels_walk(struct overlap *o, const struct wire_op *ops, size_t count);
+static bool has_deleted_put(struct overlap *o, const struct wire_op *ops, size_t count,
+                            uint32_t self);
 
-static void txn_walk(struct overlap *o, const struct wire_txn_req *txn)
+static bool nested_has_deleted_put(struct overlap *o, const struct wire_op *ops, size_t count,
+                                   uint32_t self, uint32_t opposite)
 {
-    uint32_t first = o->dels_at;
-    dels_walk(o, txn->success, txn->success_count);
-    uint32_t end = o->dels_at;
-    ensure(first <= end);
-    ensure(end <= o->dels_len);
-    bool has_failure_branch = txn->failure_count > 0;
-    if (has_failure_branch) {
-        dels_add_coverage(o, first, end, -1);
+    if (count == 0) {
+        return false;
     }
-    dels_walk(o, txn->failure, txn->failure_count);
-    if (has_failure_branch) {
-        dels_add_coverage(o, first, end, 1);
-    }
+    dels_add_coverage(o, opposite, -1);
+    bool has_conflict = has_deleted_put(o, ops, count, self);
+    dels_add_coverage(o, opposite, 1);
+    return has_conflict;
 }
 
-/* Second traversal: checks each put against the deletes before it. */
-static void dels_walk(struct overlap *o, const struct wire_op *ops, size_t count)
+/* Second traversal: checks each put of branch `self` against the deletes that can run with it. */
+static bool has_deleted_put(struct overlap *o, const struct wire_op *ops, size_t count,
+                            uint32_t self)
 {
-    uint32_t first = o->dels_at;
-    for (size_t i = 0; i < count; i++) {
-        o->dels_at += ops[i].kind == WIRE_OP_DELETE ? 1 : 0;
-    }
-    dels_add_coverage(o, first, o->dels_at, 1);
-    for (size_t i = 0; i < count; i++) {
-        if (ops[i].kind == WIRE_OP_TXN) {
-            txn_walk(o, ops[i].txn);
+    bool has_conflict = false;
+    uint32_t success = self + 1;
+    for (size_t i = 0; !has_conflict && i < count; i++) {
+        if (ops[i].kind == WIRE_OP_PUT) {
+            has_conflict = fenwick_is_covered(o, o->rank[o->puts_at++]);
+        } else if (ops[i].kind == WIRE_OP_TXN) {
+            const struct wire_txn_req *t = ops[i].txn;
+            uint32_t failure = o->branches[success].next;
+            has_conflict =
+                nested_has_deleted_put(o, t->success, t->success_count, success, failure) ||
+                nested_has_deleted_put(o, t->failure, t->failure_count, failure, success);
+            success = o->branches[failure].next;
         }
     }
-    for (size_t i = 0; i < count; i++) {
-        if (ops[i].kind == WIRE_OP_PUT && fenwick_is_covered(o, o->rank[o->puts_at++])) {
-            o->has_conflict = true;
-        }
-    }
+    return has_conflict;
 }
 
 static bool dels_conflict(struct overlap *o, const struct wire_op *ops, size_t count)
@@ -283,15 +275,13 @@ static bool dels_conflict(struct overlap *o, const struct wire_op *ops, size_t c
     }
     for (uint32_t i = 0; i < o->dels_len; i++) {
         struct del *d = &o->dels[i];
-        d->lo = puts_lower_bound(o, d->key, false);
-        /* A range_end of "\0" is taken literally here, so [key, "\0") is empty. */
-        d->hi = d->end.len == 0 ? puts_lower_bound(o, d->key, true)
-                                : puts_lower_bound(o, d->end, false);
+        struct keyrange r = keyrange_make(d->req->key, d->req->range_end);
+        d->lo = puts_lower_bound(o, r.key, false);
+        d->hi = r.is_open_end ? o->puts_len
+                              : puts_lower_bound(o, r.is_single ? r.key : r.end, r.is_single);
     }
-    dels_walk(o, ops, count);
-    ensure(o->dels_at == o->dels_len);
-    ensure(o->puts_at == o->puts_len);
-    return o->has_conflict;
+    dels_add_coverage(o, 0, 1);
+    return has_deleted_put(o, ops, count, 0);
 }
 
 static int ops_overlap(const struct wire_op *ops, size_t count, struct arena *scratch)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of Txn validation: a table based on client-api 2.1.5, and random txns compared with etcd's
- * algorithm, which merges sets of puts and lists of deletes at each nesting level.
+ * Tests of Txn validation: a table based on client-api 2.1.5, and random txns compared with a naive
+ * algorithm that merges sets of puts and lists of deletes at each nesting level.
  */
 #include <stdarg.h>
 #include <stddef.h>
@@ -39,8 +39,10 @@ static const struct row rows[] = {
     {"pa db-c", "", 128, 0},
     {"da da", "", 128, 0},
     {"da-c db-d", "", 128, 0},
-    {"pz dm-0", "", 128, 0}, /* taken literally: ["m", "\0") */
-    {"pm dm-0", "", 128, 0},
+    {"pz dm-0", "", 128, DUP}, /* etcd accepts these three */
+    {"dm-0 pm", "", 128, DUP},
+    {"t[|dm-0] pz", "", 128, DUP},
+    {"pa dm-0", "", 128, 0},
     {"pb dc-a", "", 128, 0}, /* inverted */
     {"ra pa ra", "", 128, 0},
     {"ra da", "", 128, 0},
@@ -67,7 +69,7 @@ static const struct row rows[] = {
     {"t[pa pa|]", "", 128, DUP},
     {"t[|pa pa]", "", 128, DUP},
     {"t[da|] t[pa|]", "", 128, DUP}, /* an earlier delete against a later put */
-    {"t[pa|] t[da|]", "", 128, 0},   /* the reverse order is accepted */
+    {"t[pa|] t[da|]", "", 128, DUP}, /* etcd accepts this order */
     {"t[pa|da]", "", 128, 0},
     {"t[da|pa]", "", 128, 0},
     {"t[da|pa] t[pa|]", "", 128, DUP},
@@ -141,7 +143,7 @@ static void test_read_only_and_serializable(void **state)
     arena_deinit(&a);
 }
 
-/* ---- naive implementation of etcd's algorithm ---- */
+/* ---- naive implementation  ---- */
 
 struct sets {
     bool puts[256];
@@ -156,7 +158,8 @@ static bool is_deleted(const struct sets *s, uint8_t k)
     for (size_t i = 0; i < s->dels; i++) {
         bool is_in = s->del_end[i].len == 0 ? slice_equal(s->del_key[i], key)
                                             : slice_compare(s->del_key[i], key) <= 0 &&
-                                                  slice_compare(key, s->del_end[i]) < 0;
+                                                  (s->del_end[i].data[0] == 0 ||
+                                                   slice_compare(key, s->del_end[i]) < 0);
         if (is_in) {
             return true;
         }
@@ -194,6 +197,9 @@ static bool nested(struct arena *a, const struct wire_txn_req *t, struct sets *s
         }
     }
     for (int k = 0; k < 256; k++) {
+        if (s->puts[k] && (is_deleted(yes, (uint8_t)k) || is_deleted(no, (uint8_t)k))) {
+            return false;
+        }
         s->puts[k] = s->puts[k] || yes->puts[k] || no->puts[k];
     }
     dels_add(s, yes);
