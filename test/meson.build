@@ -13,6 +13,9 @@ if get_option('tests')
   subdir('history')
   subdir('interop')
   subdir('bench')
+  if not is_static # preloaded into a server by Test.cold_reads
+    shared_library('cairn_cold_reads', files('lib/cold_reads.c'))
+  endif
 endif
 if fs.exists('fuzz/meson.build')
   subdir('fuzz')

@@ -87,7 +87,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                    .keys_only = true,
                                    .revision = mvcc_rev(s) / 2 + 1};
         struct mvcc_plan plan;
-        if (mvcc_plan_range(s, &r, &plan) == 0) {
+        if (mvcc_plan_begin(s, &r, &plan) == 0 &&
+            mvcc_plan_build(&plan, &(struct mvcc_fetch){0}, UINT32_MAX) == 0) {
             mvcc_plan_end(&plan);
         }
     }

@@ -5,10 +5,13 @@ For each of etcd 3.5, 3.6 and 3.7, etcd creates a data directory with a few leas
 copies of it, so they have the same compatibility version and IDs. The generator in test/interop/diff then sends the
 same requests to both.
 
+In the uncached mode, Cairn commits each write at once and has no page cache, and half of its reads miss the kernel's.
+
 On a difference, the test prints the seed, both responses and a minimized request list that reproduces it on fresh
 servers.
 
 DIFF_REQUESTS  generated requests per version (34000, over 100,000 in total)
+DIFF_UNCACHED  the same for the uncached mode (200000)
 DIFF_SEED      seed of the first version (1)
 """
 import json
@@ -19,11 +22,14 @@ import subprocess
 import time
 import urllib.request
 
+import pytest
+
 import reference
 from cairn_test import HANG_S, Skip, free_port
 
 HERE = pathlib.Path(__file__).resolve().parent
 REQUESTS = int(os.environ.get('DIFF_REQUESTS', '34000'))
+UNCACHED_REQUESTS = int(os.environ.get('DIFF_UNCACHED', '200000'))
 SEED = int(os.environ.get('DIFF_SEED', '1'))
 # Must match leaseFirst and leaseCount in gen.go. The leases outlive any run.
 LEASES = range(1001, 1005)
@@ -38,7 +44,7 @@ CHECKED_REQUESTS = 20000
 def generator(t):
     out = t.build / 'interop' / 'interop-diff'
     out.parent.mkdir(parents=True, exist_ok=True)
-    newest = max(f.stat().st_mtime for f in (HERE / 'diff').iterdir())
+    newest = max(f.stat().st_mtime for f in (HERE / 'diff').rglob('*'))
     if not out.exists() or out.stat().st_mtime < newest:
         reference.go_build(HERE / 'diff', out, '.')
     return out
@@ -215,17 +221,21 @@ def report(t, binary, pair, log, text):
         print('\n'.join(line[:PRINTED_BYTES] for line in lines[-PRINTED_LINES:]))
 
 
-def fuzz(t, version, seed):
+def fuzz(t, version, seed, requests=REQUESTS, is_uncached=False):
     try:
         etcd, binary = reference.programs(t.build, version)['etcd'], generator(t)
     except reference.Missing as e:
         raise Skip(str(e))
     pair = Pair(t, etcd, version)
+    if is_uncached:
+        pair.ours.args += ['--page-cache', '1', '--backend-batch-limit', '1']
+        pair.ours.env = t.cold_reads()
     pair.fresh()
     log = t.dir / 'requests.log'
     status, text = run_generator(t, binary, pair, [
-        '-level', version, '-seed', str(seed), '-requests', str(REQUESTS), '-log', str(log),
-        f'-check={"true" if REQUESTS >= CHECKED_REQUESTS else "false"}'])
+        '-level', version, '-seed', str(seed), '-requests', str(requests), '-log', str(log),
+        f'-check={requests >= CHECKED_REQUESTS and not is_uncached}', f'-uncached={is_uncached}'])
+    assert pair.ours.process.poll() is None, f'Cairn exited:\n{text}\n{pair.ours.log()[-2000:]}'
     if status == 1 and 'DIFFERENCE' in text:
         report(t, binary, pair, log, text)
     else:
@@ -243,3 +253,13 @@ def test_diff_3_6(t):
 
 def test_diff_3_7(t):
     fuzz(t, '3.7', SEED + 2)
+
+
+@pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])
+def test_uncached(t, version):
+    fuzz(t, version, SEED + int(version[-1]), UNCACHED_REQUESTS, is_uncached=True)
+
+
+@pytest.mark.ci
+def test_uncached_short(t):
+    fuzz(t, '3.7', SEED, 6000, is_uncached=True)

@@ -156,6 +156,10 @@ class Server:
         """Returns the anonymous resident memory in MiB."""
         return memory_mib(self.process)
 
+    def peak_memory_mib(self):
+        """Returns the largest resident memory (RSS) since the start, in MiB."""
+        return int(pathlib.Path(f'/proc/{self.process.pid}/status').read_text().split('VmHWM:')[1].split()[0]) // 1024
+
     def kill(self):
         """Sends SIGKILL and waits for the exit."""
         self.process.send_signal(signal.SIGKILL)
@@ -202,6 +206,10 @@ class Test:
         if str(name).startswith('debian-'):
             return self.debian_program(name.removeprefix('debian-'))
         return self.build / 'bin' / name
+
+    def cold_reads(self):
+        """Returns an environment in which half of a server's reads miss the kernel's page cache."""
+        return {'LD_PRELOAD': str((self.build / 'test/libcairn_cold_reads.so').resolve(strict=True))}
 
     def debian_program(self, name):
         """Returns the path of a program of DEBIAN_PACKAGES. The first use unpacks its package in the build directory."""

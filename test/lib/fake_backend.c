@@ -146,6 +146,11 @@ uint8_t *backend_record_add(struct backend *b, struct backend_rev rev, size_t le
     return r->bytes;
 }
 
+void backend_entry_begin(struct backend *b)
+{
+    (void)b;
+}
+
 void backend_multistep_begin(struct backend *b)
 {
     (void)b; /* the fake has no segments to seal */

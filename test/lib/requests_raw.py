@@ -70,10 +70,11 @@ class Caller(Client):
         number, self.next_id = self.next_id, self.next_id + 2
         self.streams[number] = Stream()
         data = h2raw.message(gzip.compress(body), compressed=1)
-        assert len(data) <= 16384
+        assert len(data) < 60_000
         self.send(h2raw.frame(h2raw.HEADERS, h2raw.END_HEADERS, number,
-                              h2raw.request(path, ('grpc-encoding', 'gzip'), *self.headers)) +
-                  h2raw.frame(h2raw.DATA, h2raw.END_STREAM, number, data))
+                              h2raw.request(path, ('grpc-encoding', 'gzip'), *self.headers)))
+        for at in range(0, len(data), 16384):
+            self.send(h2raw.frame(h2raw.DATA, h2raw.END_STREAM if at + 16384 >= len(data) else 0, number, data[at:at + 16384]))
         return number
 
     def outcome(self, path, body=b''):

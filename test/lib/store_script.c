@@ -36,7 +36,6 @@ struct store {
     struct backend *backend;
     struct lessor *lessor;
     struct mvcc_store *mvcc;
-    struct mvcc_values *values;
     struct watchable_store *watchable;
     struct client clients[WATCHERS_MAX];
     uint64_t now_ms;
@@ -103,9 +102,10 @@ static void cmd_get(void *arg, const struct script_cmd *cmd, struct buf *out)
     struct wire_op_resp resp = {.kind = WIRE_OP_RANGE};
     struct mvcc_sink sink = {arena_alloc(&s->arena, RESPONSE_BYTES_MAX), 0, RESPONSE_BYTES_MAX};
     struct mvcc_plan plan;
-    if (print_error(out, mvcc_plan_range(s->mvcc, &req, &plan))) {
+    if (print_error(out, mvcc_plan_begin(s->mvcc, &req, &plan))) {
         return;
     }
+    ensure(mvcc_plan_build(&plan, &(struct mvcc_fetch){0}, MVCC_STEP_WORK) == 0);
     ensure(mvcc_plan_next(&plan, &sink) == 0);
     ensure(wire_range_resp_decode(slice_make(sink.data, sink.len), &s->arena, &resp.range) == 0);
     print_response(out, plan.header_rev, &resp);
@@ -117,8 +117,7 @@ static void cmd_put(void *arg, const struct script_cmd *cmd, struct buf *out)
     struct store *s = arg;
     struct wire_put_req req = script_parse_put(cmd);
     struct wire_op_resp resp = {.kind = WIRE_OP_PUT};
-    ensure(mvcc_prefetch_put(s->mvcc, &req, true, s->values) == 0);
-    if (!print_error(out, mvcc_apply_put(s->mvcc, &req, s->values, &s->body))) {
+    if (!print_error(out, mvcc_apply_put(s->mvcc, &req, &s->body))) {
         ensure(wire_put_resp_decode(buf_slice(&s->body), &resp.put) == 0);
         print_response(out, mvcc_rev(s->mvcc), &resp);
     }
@@ -129,8 +128,7 @@ static void cmd_del(void *arg, const struct script_cmd *cmd, struct buf *out)
     struct store *s = arg;
     struct wire_delete_req req = script_parse_del(&s->arena, cmd);
     struct wire_op_resp resp = {.kind = WIRE_OP_DELETE};
-    ensure(mvcc_prefetch_delete(s->mvcc, &req, true, s->values) == 0);
-    ensure(mvcc_apply_delete(s->mvcc, &req, s->values, &s->body) == 0);
+    ensure(mvcc_apply_delete(s->mvcc, &req, &s->body) == 0);
     ensure(wire_delete_resp_decode(buf_slice(&s->body), &s->arena, &resp.del) == 0);
     print_response(out, mvcc_rev(s->mvcc), &resp);
 }
@@ -140,17 +138,16 @@ static void cmd_txn(void *arg, const struct script_cmd *cmd, struct buf *out)
     struct store *s = arg;
     struct wire_txn_req req = script_parse_txn(&s->arena, cmd);
     struct wire_txn_resp resp;
-    int64_t rev;
     const struct compat_rules *rules = compat_rules(COMPAT_LATEST);
     if (print_error(out, mvcc_txn_validate(&req, rules, SCRIPT_OPS_MAX, &s->arena))) {
         return;
     }
-    ensure(mvcc_prefetch_txn(s->mvcc, &req, true, s->values) == 0);
-    if (print_error(out, mvcc_apply_txn(s->mvcc, &req, s->values, &s->body, &rev))) {
+    if (print_error(out, mvcc_apply_txn(s->mvcc, &req, &s->body))) {
         return;
     }
     ensure(wire_txn_resp_decode(buf_slice(&s->body), &s->arena, &resp) == 0);
-    buf_printf(out, "rev=%" PRId64 " succeeded=%s\n", rev, resp.succeeded ? "true" : "false");
+    buf_printf(out, "rev=%" PRId64 " succeeded=%s\n", mvcc_rev(s->mvcc),
+               resp.succeeded ? "true" : "false");
     for (size_t i = 0; i < resp.response_count; i++) {
         const struct wire_op_resp *r = &resp.responses[i];
         bool is_get = r->kind == WIRE_OP_RANGE;
@@ -457,7 +454,6 @@ static void store_open(struct store *s, bool is_checkpointing)
                                                  .bucket_meta = FAKE_META,
                                                  .on_event = on_event,
                                                  .on_event_arg = s});
-    s->values = mvcc_values_create(s->mvcc);
     s->watchable = watchable_create();
     for (size_t i = 0; i < fake_backend_row_count(s->backend, FAKE_LEASE); i++) {
         struct slice key;
@@ -479,7 +475,6 @@ static void store_close(struct store *s)
         client_close(&s->clients[i]);
     }
     watchable_destroy(s->watchable);
-    mvcc_values_destroy(s->values);
     mvcc_destroy(s->mvcc);
     lessor_destroy(s->lessor);
     ensure(fake_backend_refs(s->backend) == 0);
@@ -522,7 +517,6 @@ static void handle(void *arg, const struct script_cmd *cmd, struct buf *out)
     struct store *s = arg;
     s->out = out;
     script_dispatch(commands, s, cmd, out);
-    mvcc_values_clear(s->values);
     deliver_events(s);
     mvcc_check(s->mvcc);
     lessor_check(s->lessor);

@@ -100,6 +100,10 @@ struct slice apply_first_key(struct slice data)
 int apply_begin(struct apply *a, struct slice data, uint64_t *out_id)
 {
     assert_thread(THREAD_MAIN);
+    if (mvcc_write_is_suspended(a->o.store)) { /* the store points into the decoded request */
+        *out_id = a->req.id;
+        return 0;
+    }
     arena_reset(&a->arena);
     int err = wire_internal_decode(data, &a->req);
     a->is_v2 = (err != 0 || a->req.has_legacy_id) && wire_v2_request_decode(data, &a->v2);
@@ -161,21 +165,6 @@ static int check_entry(struct apply *a)
     return err != 0 ? err : apply_authorize_entry(a);
 }
 
-int apply_prefetch(struct apply *a, bool has_waiter, struct mvcc_values *v)
-{
-    assert_thread(THREAD_MAIN);
-    if (a->is_v2 || mvcc_write_is_suspended(a->o.store) || check_entry(a) != 0) {
-        return 0;
-    }
-    switch (a->req.which) {
-    case WIRE_INTERNAL_PUT: return mvcc_prefetch_put(a->o.store, &a->put, has_waiter, v);
-    case WIRE_INTERNAL_DELETE_RANGE:
-        return mvcc_prefetch_delete(a->o.store, &a->del, has_waiter, v);
-    case WIRE_INTERNAL_TXN: return mvcc_prefetch_txn(a->o.store, &a->txn, has_waiter, v);
-    default: return 0;
-    }
-}
-
 /* ---- running ---- */
 
 static int run_compaction(struct apply *a, int64_t revision, struct apply_result *out)
@@ -199,17 +188,17 @@ static int run_standby(struct apply *a, uint64_t now_ms, struct apply_result *ou
                             : mvcc_apply_revision(a->o.store, r->revision, r->events, now_ms);
 }
 
-static int run_store(struct apply *a, struct mvcc_values *v, const struct apply_context *ctx,
-                     struct buf *body, struct apply_result *out)
+static int run_store(struct apply *a, const struct apply_context *ctx, struct buf *body,
+                     struct apply_result *out)
 {
     ensure(!a->is_v2);
     if (apply_is_auth_request(a->req.which)) {
         return apply_auth_request(a, ctx, body);
     }
     switch (a->req.which) {
-    case WIRE_INTERNAL_PUT: return mvcc_apply_put(a->o.store, &a->put, v, body);
-    case WIRE_INTERNAL_DELETE_RANGE: return mvcc_apply_delete(a->o.store, &a->del, v, body);
-    case WIRE_INTERNAL_TXN: return mvcc_apply_txn(a->o.store, &a->txn, v, body, &out->rev);
+    case WIRE_INTERNAL_PUT: return mvcc_apply_put(a->o.store, &a->put, body);
+    case WIRE_INTERNAL_DELETE_RANGE: return mvcc_apply_delete(a->o.store, &a->del, body);
+    case WIRE_INTERNAL_TXN: return mvcc_apply_txn(a->o.store, &a->txn, body);
     case WIRE_INTERNAL_COMPACTION: return run_compaction(a, a->compaction.revision, out);
     case WIRE_INTERNAL_STANDBY: return run_standby(a, ctx->now_ms, out);
     case WIRE_INTERNAL_LEASE_GRANT:
@@ -231,11 +220,11 @@ static void assert_revision(const struct apply *a, int err, int64_t before)
 {
     int64_t after = mvcc_rev(a->o.store);
     ensure(after == before || after == before + 1);
-    ensure(after == before || err == 0 || err == ERR_RPC_RESPONSE_TOO_LARGE);
+    ensure(after == before || err == 0 || err == ERR_RPC_RESPONSE_DROPPED);
 }
 
-int apply_run(struct apply *a, struct mvcc_values *v, const struct apply_context *ctx,
-              struct buf *body, struct apply_result *out)
+int apply_run(struct apply *a, const struct apply_context *ctx, struct buf *body,
+              struct apply_result *out)
 {
     assert_thread(THREAD_MAIN);
     *out = (struct apply_result){.which = a->is_v2 ? WIRE_INTERNAL_V2 : a->req.which};
@@ -245,15 +234,13 @@ int apply_run(struct apply *a, struct mvcc_values *v, const struct apply_context
     int64_t before = mvcc_rev(a->o.store);
     int err = mvcc_write_is_suspended(a->o.store) ? 0 : check_entry(a);
     if (err == 0) {
-        err = run_store(a, v, ctx, body, out);
+        err = run_store(a, ctx, body, out);
     }
     if (err != 0 && !err_is_rpc(err)) {
         return err;
     }
     assert_revision(a, err, before);
-    if (out->rev == 0) {
-        out->rev = mvcc_rev(a->o.store);
-    }
+    out->rev = mvcc_rev(a->o.store);
     uint64_t cost = request_cost(a);
     out->is_over_quota = err == 0 && cost > 0 && ctx->quota_bytes > 0 &&
                          ctx->used_bytes + cost >= (uint64_t)ctx->quota_bytes;

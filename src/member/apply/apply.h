@@ -3,8 +3,8 @@
  * Applies committed Raft entries to the store and produces their results.
  *
  * Every member must reach the same state from the same entries, regardless of its load, its clock
- * or waiting clients. Entries are applied one at a time: apply_begin decodes, apply_prefetch
- * collects the values needed, and apply_run makes all changes.
+ * or waiting clients. Entries are applied one at a time: apply_begin decodes, and apply_run makes
+ * the changes. Both are repeated for an entry that needs several steps.
  *
  * The checks run in etcd's order: CORRUPT alarm, NOSPACE alarm, authorization, quota, store. The
  * quota rejects nothing here, because members whose files differ in size would diverge. The write
@@ -16,7 +16,7 @@
  *   exception is a response that is too large.
  * - I2: The same entries produce the same records on every member.
  *
- * Ownership: the entry's bytes are borrowed from apply_begin until apply_run returns.
+ * Ownership: the entry's bytes are borrowed from apply_begin until its last apply_run.
  * Thread: main (asserted).
  * Errors: errors for the client are in apply_result.err. Errors that are returned, such as
  * ERR_CORRUPT, must stop the member, except for ERR_COLD and ERR_AGAIN.
@@ -94,9 +94,6 @@ struct slice apply_first_key(struct slice data);
 /* Decodes a normal, non-empty entry. Sets *out_id to its request ID, or 0 if it has none.
  * An error means that no etcd version writes such an entry, and the member must stop. */
 MUST_USE int apply_begin(struct apply *a, struct slice data, uint64_t *out_id);
-/* Collects in `v` the stored values that the entry needs. `has_waiter` includes those that only the
- * response needs. On ERR_COLD, read the missing values on a worker thread and call again. */
-MUST_USE int apply_prefetch(struct apply *a, bool has_waiter, struct mvcc_values *v);
 
 /* Local inputs for applying an entry. */
 struct apply_context {
@@ -105,12 +102,12 @@ struct apply_context {
     uint64_t used_bytes; /* backend_used_bytes, for the quota */
     int64_t quota_bytes; /* <= 0: no quota */
 };
-/* Applies the entry with the values from apply_prefetch and fills `out`. Appends the response
+/* Applies the entry and fills `out`. Appends the response
  * fields to `body`, which is NULL if no client is waiting. Returns 0 even if the request is
- * rejected. ERR_AGAIN means that a large entry is partly applied and the call must be repeated.
+ * rejected. After ERR_AGAIN and ERR_COLD the call must be repeated, as for mvcc_apply_put.
  * ERR_VERSION means that the entry sets a cluster version newer than this release supports. */
-MUST_USE int apply_run(struct apply *a, struct mvcc_values *v, const struct apply_context *ctx,
-                       struct buf *body, struct apply_result *out);
+MUST_USE int apply_run(struct apply *a, const struct apply_context *ctx, struct buf *body,
+                       struct apply_result *out);
 
 /* ---- authorization, for entries and local reads (client-api 2.6.4) ---- */
 

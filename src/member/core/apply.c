@@ -2,10 +2,10 @@
  *
  * Applies committed entries to the state machine and delivers the results to their waiters.
  *
- * Applying blocks the main thread, so one Ready applies at most CORE_APPLY_BURST entries and seals
- * them as one segment of the write buffer. Applying pauses while the write buffer is full, or while
- * a worker fetches values that the next entry needs. Raft continues meanwhile. An entry that
- * deletes very many keys spans several Readys.
+ * Applying blocks the main thread, so one Ready applies at most CORE_APPLY_BURST entries, and starts
+ * none after BURST_WORK. They are sealed as one segment of the write buffer. Applying pauses while
+ * the write buffer is full, or while a worker fetches values that an entry needs. Raft continues
+ * meanwhile. An expensive entry spans several Readys.
  *
  * Invariants: I1 and I2 of core.h. A waiter is in no list when it completes.
  */
@@ -13,6 +13,8 @@
 #include "core/internal.h"
 #include "core/v2_data.h"
 #include "membership/v2store.h"
+
+enum { BURST_WORK = 2 * MVCC_STEP_WORK };
 
 /* Completes the waiter of an applied entry. A physical compaction first waits until its records are
  * removed. */
@@ -87,7 +89,7 @@ static int apply_normal(struct core *c, const struct raft_entry *e)
     err = state_machine_apply(c->machine, e, c->config.quota_bytes, body, &res);
     if (err == ERR_COLD) {
         struct core_job *job = core_job_push(c, CORE_JOB_FETCH, NULL);
-        job->fetch = state_machine_fetch_begin(c->machine);
+        job->fetch = mvcc_write_fetch(state_machine_store(c->machine));
     }
     if (err != 0) {
         return err;
@@ -129,9 +131,11 @@ static int apply_entry(struct core *c, const struct raft_entry *e)
 bool core_apply_some(struct core *c)
 {
     uint32_t count = 0;
-    bool is_partial = false;
+    bool is_partial = false, is_spent = false;
+    const struct mvcc_counts *counts = mvcc_counts(state_machine_store(c->machine));
+    uint64_t work_end = counts->work + BURST_WORK;
     const struct raft_entry *e;
-    while (count < CORE_APPLY_BURST && (e = state_machine_next(c->machine)) != NULL) {
+    while (!is_spent && (e = state_machine_next(c->machine)) != NULL) {
         int err = apply_entry(c, e);
         is_partial = err == ERR_AGAIN;
         if (err == ERR_COLD || is_partial) {
@@ -142,7 +146,7 @@ bool core_apply_some(struct core *c)
             return false;
         }
         state_machine_advance(c->machine);
-        count++;
+        is_spent = ++count == CORE_APPLY_BURST || counts->work >= work_end;
     }
     if (count > 0) {
         ensure(state_machine_applied(c->machine) <=
@@ -157,5 +161,5 @@ bool core_apply_some(struct core *c)
 #endif
         replica_applied(c->replica, state_machine_applied(c->machine));
     }
-    return is_partial || (count == CORE_APPLY_BURST && state_machine_queue_len(c->machine) > 0);
+    return is_partial || (is_spent && state_machine_queue_len(c->machine) > 0);
 }

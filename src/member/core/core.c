@@ -232,14 +232,12 @@ static void on_job_done(struct core *c, struct core_job *job)
         core_send_job_done(c, job);
     } else if (job->kind == CORE_JOB_LOG_READ) {
         core_log_read_done(c, job);
-    } else if (job->kind == CORE_JOB_SORT) {
-        core_read_job_done(c, job);
     } else if (job->kind != CORE_JOB_FETCH) {
         core_maintenance_job_done(c, job);
     } else if (job->request != NULL) {
         core_read_job_done(c, job);
     } else {
-        state_machine_fetch_done(c->machine, job->fetch, job->err);
+        state_machine_fetch_done(c->machine);
         if (job->err != 0) {
             core_fail(c, job->err, "reading a value that a committed entry needs");
         }

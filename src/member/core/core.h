@@ -109,7 +109,6 @@ void core_snapshot_send_free(struct core_snapshot_send *s);
 enum core_job_kind {
     /* Reads the uncached values in `fetch`. */
     CORE_JOB_FETCH,
-    CORE_JOB_SORT, /* sorts the range plan `sort` */
     /* Computes `hash`, for HashKV or a compaction. */
     CORE_JOB_HASH,
     /* Hashes the whole database into `hash_all`. */
@@ -126,9 +125,7 @@ struct core_job {
     struct list_node node;
     enum core_job_kind kind;
     struct backend_view *view; /* acquired for the job */
-    struct mvcc_plan *sort;
     struct mvcc_fetch *fetch;
-    struct mvcc_values *values; /* destination of the fetch */
     struct mvcc_hash *hash;
     struct core_request *request; /* the request that waits; NULL for an internal job */
     uint32_t hash_all;

@@ -99,9 +99,19 @@ uint64_t core_delete_response_bytes(struct core *c, const struct wire_delete_req
     return mvcc_delete_response_bytes(core_store(c), req);
 }
 
+uint64_t core_delete_write_bytes(struct core *c, const struct wire_delete_req *req)
+{
+    return mvcc_delete_write_bytes(core_store(c), req);
+}
+
 uint64_t core_txn_response_bytes(struct core *c, const struct wire_txn_req *req)
 {
     return mvcc_txn_response_bytes(core_store(c), req);
+}
+
+int core_check_memory(struct core *c, uint64_t response_bytes, uint64_t write_bytes)
+{
+    return mvcc_check_memory(core_store(c), response_bytes, write_bytes);
 }
 
 struct mvcc_txn_cost core_txn_cost(struct core *c, const struct auth_info *info,

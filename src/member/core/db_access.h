@@ -69,6 +69,10 @@ uint64_t core_put_response_bytes(struct core *c, const struct wire_put_req *req)
 uint64_t core_delete_response_bytes(struct core *c, const struct wire_delete_req *req);
 /* Like core_put_response_bytes, for a Txn. */
 uint64_t core_txn_response_bytes(struct core *c, const struct wire_txn_req *req);
+/* See mvcc_delete_write_bytes. */
+uint64_t core_delete_write_bytes(struct core *c, const struct wire_delete_req *req);
+/* See mvcc_check_memory. */
+MUST_USE int core_check_memory(struct core *c, uint64_t response_bytes, uint64_t write_bytes);
 /* Estimates the work and the response size of `req` (mvcc_txn_cost). The result reveals nothing
  * about keys that the user `info` may delete but not read. */
 struct mvcc_txn_cost core_txn_cost(struct core *c, const struct auth_info *info,

@@ -21,7 +21,6 @@
 #include "base/thread_role.h"
 #include "base/limits.h"
 #include "core/internal.h"
-#include "mvcc/txn_read.h"
 
 static_assert(CORE_FAIR_SHARE_THRESHOLD < LIMIT_PENDING_REQUESTS, "some capacity remains");
 
@@ -141,9 +140,8 @@ void core_reply_with_rev(struct core *c, struct core_request *r, int err)
 
 void core_values_release(struct core_read *q)
 {
-    mvcc_values_destroy(q->values);
-    mvcc_txn_read_end(q->txn_read);
-    q->values = NULL;
+    mvcc_fetch_clear(&q->fetch);
+    mvcc_txn_destroy(q->txn_read);
     q->txn_read = NULL;
 }
 

@@ -20,7 +20,6 @@
  */
 #include "base/bytes.h"
 #include "core/internal.h"
-#include "mvcc/txn_read.h"
 
 enum {
     ROUND_BYTES = 16,
@@ -214,33 +213,10 @@ static int authorize(struct core *c, struct core_read *q)
                : auth_check_authenticated(auth, &identity);
 }
 
-static struct mvcc_values *values_of(const struct core_read *q)
-{
-    ensure(q->req.kind != CORE_TXN_READ || q->txn_read != NULL);
-    return q->req.kind == CORE_TXN_READ ? mvcc_txn_read_values(q->txn_read) : q->values;
-}
-
-/* Moves a long sort or a disk read to the worker pool. */
-static void start_job(struct core *c, struct core_read *q)
-{
-    ensure(q->req.kind != CORE_BARRIER);
-    struct mvcc_plan *sort = q->req.kind == CORE_TXN_READ ? mvcc_txn_read_sort(q->txn_read)
-                             : q->plan->needs_sort        ? q->plan
-                                                          : NULL;
-    if (sort != NULL) {
-        core_job_push(c, CORE_JOB_SORT, &q->req)->sort = sort;
-    } else {
-        core_job_push(c, CORE_JOB_FETCH, &q->req)->fetch = mvcc_fetch_create(values_of(q));
-    }
-}
-
 static int range_step(struct core *c, struct core_read *q)
 {
     ensure(q->plan != NULL);
-    int err = state_machine_range_step(c->machine, q->plan, &q->values);
-    if (err == 0 && q->plan->needs_sort) {
-        return ERR_COLD;
-    }
+    int err = q->plan->is_built ? 0 : mvcc_plan_build(q->plan, &q->fetch, MVCC_STEP_WORK);
     if (err == 0 && state_machine_is_auth_stale(c->machine, q->auth_revision)) {
         mvcc_plan_end(q->plan);
         err = ERR_RPC_AUTH_OLD_REVISION;
@@ -252,8 +228,11 @@ static int range_step(struct core *c, struct core_read *q)
 static int txn_step(struct core *c, struct core_read *q)
 {
     ensure(q->response != NULL);
-    int err =
-        state_machine_txn_read(c->machine, q->txn, &q->txn_read, q->response, &q->req.header_rev);
+    if (q->txn_read == NULL) {
+        q->txn_read = mvcc_txn_read_create(state_machine_store(c->machine), q->txn, q->response);
+        q->req.header_rev = state_machine_rev(c->machine);
+    }
+    int err = mvcc_txn_read_step(q->txn_read, &q->fetch, MVCC_STEP_WORK);
     if (err == 0 && state_machine_is_auth_stale(c->machine, q->auth_revision)) {
         buf_clear(q->response);
         err = ERR_RPC_AUTH_OLD_REVISION;
@@ -279,7 +258,7 @@ static void read_step(struct core *c, struct core_read *q)
         c->reads.long_steps++;
         list_push_back(&c->reads.executing, &q->req.node);
     } else if (err == ERR_COLD) {
-        start_job(c, q);
+        core_job_push(c, CORE_JOB_FETCH, &q->req)->fetch = &q->fetch;
     } else if (err != 0 && !err_is_rpc(err)) {
         core_fail(c, err, "reading");
         core_reply(c, &q->req, ERR_RPC_INTERNAL);
@@ -304,7 +283,6 @@ static void start(struct core *c, struct core_request *r)
     int err = authorize(c, q);
     if (err == 0 && r->kind == CORE_RANGE) {
         err = mvcc_plan_begin(state_machine_store(c->machine), q->range, q->plan);
-        q->plan->may_defer_sort = true;
     }
     if (err != 0) {
         core_reply_with_rev(c, r, err);
@@ -385,9 +363,6 @@ void core_read_job_done(struct core *c, struct core_job *job)
     struct core_request *r = &q->req;
     ensure(r->stage == CORE_STAGE_READING);
     ensure(!list_node_is_linked(&r->node));
-    if (job->kind == CORE_JOB_FETCH) {
-        mvcc_fetch_finish(job->fetch, job->err == 0 ? values_of(q) : NULL);
-    }
     bool is_stopped = c->is_stopping || c->fatal != 0; /* no later Ready would serve it */
     if (!r->is_canceled && !is_stopped &&
         q->db_generation != state_machine_generation(c->machine)) {
@@ -395,7 +370,7 @@ void core_read_job_done(struct core *c, struct core_job *job)
     } else if (job->err == 0 && !r->is_canceled && !is_stopped) {
         read_step(c, q);
     } else {
-        int err = is_stopped ? ERR_RPC_STOPPED : err_is_rpc(job->err) ? job->err : ERR_RPC_INTERNAL;
+        int err = is_stopped ? ERR_RPC_STOPPED : ERR_RPC_INTERNAL;
         release_read(q);
         core_reply(c, r, r->is_canceled ? ERR_RPC_CONTEXT_CANCELED : err);
     }

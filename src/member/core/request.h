@@ -126,10 +126,10 @@ struct core_read {
     struct mvcc_plan *plan;
     struct buf *response; /* CORE_TXN_READ: the response body, without header, is appended */
     /* Private. */
-    uint64_t auth_revision;         /* at which it was authorized */
-    uint32_t db_generation;         /* of the database that it reads */
-    struct mvcc_values *values;     /* RANGE */
-    struct mvcc_txn_read *txn_read; /* TXN_READ */
+    uint64_t auth_revision; /* at which it was authorized */
+    uint32_t db_generation; /* of the database that it reads */
+    struct mvcc_fetch fetch;
+    struct mvcc_txn *txn_read; /* TXN_READ */
 };
 
 struct core_hash {

@@ -49,6 +49,7 @@ void driver_db_options_init(struct driver *d)
         .tokens = dc->tokens,
         .compat_version = &d->compat,
         .range_refill_items = dc->range_refill_items,
+        .request_memory_max = dc->request_memory_max,
         .write_keys = dc->write_keys,
         .lease_min_ttl_s = ((int64_t)dc->election_ms * 3 / 2 + 999) / 1000,
         .lease_checkpoints = dc->lease_checkpoints,

@@ -71,6 +71,7 @@ struct driver_config {
     uint32_t heartbeat_ms;
     uint32_t election_ms;
     uint64_t request_bytes_max;
+    uint64_t request_memory_max; /* see mvcc_options; 0 = unlimited */
     uint32_t txn_ops_max;
     int64_t quota_bytes;        /* 0 = default, negative = none */
     uint64_t quota_floor_bytes; /* see core_config; 0 = default */
@@ -93,7 +94,7 @@ struct driver_config {
     bool compact_hash_check; /* see core_config */
     size_t page_cache_bytes;
     uint32_t range_refill_items; /* look-ahead of a range response; 0 = default */
-    uint32_t write_keys;         /* keys deleted per step; 0 = default */
+    uint32_t write_keys;         /* keys changed per step; 0 = default */
     uint64_t wal_segment_bytes;  /* 0 = default */
     size_t log_bytes_max;        /* of the in-memory Raft log; 0 = LIMIT_RAFT_LOG_BYTES */
     uint64_t message_bytes_max;  /* entry bytes per Raft message; 0 = default */

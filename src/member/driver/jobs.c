@@ -689,7 +689,6 @@ static void work_run(struct env_job *j)
     uint64_t t0 = driver_now_ns(w->driver);
     switch (job->kind) {
     case CORE_JOB_FETCH: job->err = mvcc_fetch_run(job->fetch, job->view); break;
-    case CORE_JOB_SORT: job->err = mvcc_plan_sort_run(job->sort, job->view); break;
     case CORE_JOB_HASH: job->err = run_hash(w); break;
     case CORE_JOB_HASH_ALL:
         job->err = mvcc_hash_all(backend_view_tx(job->view), &job->hash_all);

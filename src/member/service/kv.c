@@ -21,10 +21,11 @@ static struct service *service_of(struct grpc_call *call)
 
 /* Checks the expected response size before the request runs. Afterward, a rejection would lose the
  * result of a write. */
-static int check_response_size(const struct grpc_call *call, uint64_t bytes)
+static int check_response_size(struct grpc_call *call, uint64_t bytes)
 {
-    if (bytes > LIMIT_RESPONSE_BYTES) {
-        return ERR_RPC_RESPONSE_TOO_LARGE;
+    int err = core_check_memory(service_of(call)->core, bytes, 0);
+    if (err != 0) {
+        return err;
     }
     uint64_t always_allowed =
         grpc_call_has_response_backlog(call) ? GRPC_RESPONSE_TINY : GRPC_RESPONSE_SMALL;
@@ -82,7 +83,9 @@ static int delete_check_cost(struct service_call *sc, const struct auth_info *id
     if (wire_delete_req_decode(sc->proposal.body, &del) != 0) {
         return 0;
     }
-    return check_response_size(sc->call, core_delete_response_bytes(sc->service->core, &del));
+    struct core *core = sc->service->core;
+    int err = core_check_memory(core, 0, core_delete_write_bytes(core, &del));
+    return err != 0 ? err : check_response_size(sc->call, core_delete_response_bytes(core, &del));
 }
 
 static void delete_on_message(struct grpc_call *call, struct slice msg)
@@ -104,7 +107,7 @@ static void delete_on_message(struct grpc_call *call, struct slice msg)
         msg = buf_slice(&canonical);
     }
     struct service_call *sc = proposal_begin(call, WIRE_INTERNAL_DELETE_RANGE, msg);
-    sc->check_cost = del.prev_kv ? delete_check_cost : NULL;
+    sc->check_cost = del.prev_kv || del.range_end.len > 0 ? delete_check_cost : NULL;
     service_call_propose(sc);
     buf_deinit(&canonical);
 }
@@ -177,7 +180,7 @@ static bool is_txn_wide(const struct wire_txn_req *t)
     return are_ops_wide(t->success, t->success_count) || are_ops_wide(t->failure, t->failure_count);
 }
 
-/* A Txn that goes through the log blocks every member while it is applied, so its work is limited.
+/* A Txn that goes through the log delays all later writes on every member, so its work is limited.
  * Its response is built in memory as a whole, so the client is charged for it in advance. */
 static int txn_check_cost(struct service_call *sc, const struct auth_info *identity)
 {
@@ -195,8 +198,9 @@ static int txn_check_cost(struct service_call *sc, const struct auth_info *ident
     if (sc->req.kind == CORE_PROPOSE && cost.work > LIMIT_TXN_KEYS) {
         return ERR_RPC_TXN_TOO_LONG;
     }
-    if (cost.response_bytes <= GRPC_RESPONSE_SMALL) {
-        return 0;
+    err = core_check_memory(core, 0, cost.write_bytes);
+    if (err != 0 || cost.response_bytes <= GRPC_RESPONSE_SMALL) {
+        return err;
     }
     bool is_reserved = !grpc_call_is_over_response_quota(sc->call) &&
                        grpc_call_reserve(sc->call, cost.response_bytes);

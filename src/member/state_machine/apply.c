@@ -2,10 +2,9 @@
  *
  * The queue of committed entries, which are applied in order as fast as the backend accepts them.
  *
- * The queue is a ring. Its front entry is applied when the write buffer has space. If the entry
- * needs values from the disk, it stays at the front, without any effect, until a worker has read
- * them, and then starts over. An entry that deletes very many keys also stays there for several
- * steps, and no seal includes its changes before the last step. The next few entries are prefetched
+ * The queue is a ring. Its front entry is applied when the write buffer has space. An entry that
+ * needs much work, or values from the disk, stays at the front for several steps. No seal includes
+ * its changes before the last step. The next few entries are prefetched
  * into the CPU cache together (mvcc/prefetch.c).
  *
  * Adjacent entries with the same owner buffer share one reference.
@@ -24,7 +23,6 @@ void state_machine_queue_init(struct state_machine *m, raft_index applied, raft_
     m->queue.applied = applied;
     m->queue.applied_term = m->generation->schema.term;
     m->queue.committed = committed;
-    m->queue.values = mvcc_values_create(m->generation->store);
 }
 
 size_t state_machine_queue_len(const struct state_machine *m)
@@ -98,7 +96,6 @@ void state_machine_queue_drop(struct state_machine *m, raft_index index)
 void state_machine_queue_deinit(struct state_machine *m)
 {
     state_machine_queue_drop(m, 0);
-    mvcc_values_destroy(m->queue.values);
     mem_free(m->queue.entries);
 }
 
@@ -106,8 +103,6 @@ void state_machine_queue_restart(struct state_machine *m, raft_index applied, ra
 {
     ensure(applied > m->queue.applied);
     ensure(applied <= m->queue.committed);
-    mvcc_values_destroy(m->queue.values);
-    m->queue.values = mvcc_values_create(m->generation->store);
     m->queue.applied = applied;
     m->queue.applied_term = term;
 }
@@ -153,36 +148,19 @@ int state_machine_apply(struct state_machine *m, const struct raft_entry *e, int
 {
     ensure(!m->is_frozen); /* I3 */
     ensure(!m->queue.is_fetching);
-    struct mvcc_values *values = m->queue.values;
-    int err = apply_prefetch(m->applier, body != NULL, values);
-    if (err == ERR_COLD) {
-        return err;
-    }
-    if (err == 0) {
-        const struct apply_context ctx = {.index = e->index,
-                                          .now_ms = m->now_ms,
-                                          .used_bytes = backend_used_bytes(m->generation->backend),
-                                          .quota_bytes = quota_bytes};
-        err = apply_run(m->applier, values, &ctx, body, out);
-    }
-    if (err != ERR_AGAIN) {
-        mvcc_values_clear(values);
-    }
+    const struct apply_context ctx = {.index = e->index,
+                                      .now_ms = m->now_ms,
+                                      .used_bytes = backend_used_bytes(m->generation->backend),
+                                      .quota_bytes = quota_bytes};
+    int err = apply_run(m->applier, &ctx, body, out);
+    m->queue.is_fetching = err == ERR_COLD;
     return err;
 }
 
-struct mvcc_fetch *state_machine_fetch_begin(struct state_machine *m)
-{
-    ensure(!m->queue.is_fetching);
-    m->queue.is_fetching = true;
-    return mvcc_fetch_create(m->queue.values);
-}
-
-void state_machine_fetch_done(struct state_machine *m, struct mvcc_fetch *fetch, int err)
+void state_machine_fetch_done(struct state_machine *m)
 {
     ensure(m->queue.is_fetching);
     m->queue.is_fetching = false;
-    mvcc_fetch_finish(fetch, err == 0 ? m->queue.values : NULL);
 }
 
 bool state_machine_is_fetching(const struct state_machine *m)

@@ -130,5 +130,6 @@ bool state_machine_is_committing(const struct state_machine *m)
 
 bool state_machine_is_saved(const struct state_machine *m)
 {
-    return !m->is_frozen && !backend_is_dirty(m->generation->backend);
+    return !m->is_frozen && !mvcc_write_is_suspended(m->generation->store) &&
+           !backend_is_dirty(m->generation->backend);
 }

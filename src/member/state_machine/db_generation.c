@@ -199,6 +199,7 @@ int db_generation_load(struct db_generation *e, uint64_t seed, struct buf *error
         .bucket_meta = SCHEMA_META,
         .compat = opts->compat_version,
         .refill_items = opts->range_refill_items,
+        .request_memory_max = opts->request_memory_max,
         .write_keys = opts->write_keys,
         .on_event = opts->on_event,
         .on_event_arg = opts->arg,

@@ -45,6 +45,7 @@ struct db_generation_options {
     struct auth_tokens *tokens; /* NULL: no user can authenticate */
     const struct compat_state *compat_version;
     uint32_t range_refill_items; /* see mvcc_options; 0: default */
+    uint64_t request_memory_max; /* see mvcc_options; 0: unlimited */
     uint32_t write_keys;         /* see mvcc_options; 0: default */
     int64_t lease_min_ttl_s;
     bool lease_checkpoints;

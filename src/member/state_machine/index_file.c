@@ -210,7 +210,7 @@ struct state_machine_index_job *state_machine_index_step(struct state_machine *m
     const struct mvcc_store *s = m->generation->store;
     bool is_time = m->now_ms >= x->next_poll_ms || mvcc_compact_target(s) >= 0;
     /* a file must start at a revision boundary */
-    if (x->job == NULL && is_time && !mvcc_write_is_suspended(s)) {
+    if (x->job == NULL && is_time && !mvcc_write_is_multistep(s)) {
         maybe_start_job(m);
     }
     if (x->job == NULL || m->now_ms < x->next_ms) {

@@ -11,8 +11,6 @@
 #include "state_machine/state_machine.h"
 #include "mvcc/index_file.h"
 
-enum { STATE_MACHINE_PLAN_KEYS = 16384 /* index keys examined per step of a range */ };
-
 /* The committed entries that are not applied yet: a ring with sequence numbers [first, end). */
 struct state_machine_queue {
     struct raft_entry *entries;
@@ -24,7 +22,6 @@ struct state_machine_queue {
     raft_index committed;    /* the greater of `newest` and the WAL's commit index at startup */
     raft_index applied;
     raft_term applied_term;
-    struct mvcc_values *values; /* prefetched for the entry at the front */
     bool is_fetching;
 };
 

@@ -76,14 +76,12 @@ MUST_USE int state_machine_apply_begin(struct state_machine *m, const struct raf
 /* Applies the entry. `quota_bytes` is the current quota (<= 0: none). `body` receives the response
  * and is NULL if no client is waiting.
  *
- * ERR_COLD: run state_machine_fetch_begin, then start over with state_machine_apply_begin.
+ * ERR_COLD: run mvcc_write_fetch on a worker, call state_machine_fetch_done, and repeat.
  * ERR_AGAIN: a large entry is partly applied; repeat in a later loop iteration. */
 MUST_USE int state_machine_apply(struct state_machine *m, const struct raft_entry *e,
                                  int64_t quota_bytes, struct buf *body, struct apply_result *out);
-/* Returns a job with which a worker reads the values that the entry needs. */
-struct mvcc_fetch *state_machine_fetch_begin(struct state_machine *m);
-/* Completes and frees the fetch. `err` is the worker's result. */
-void state_machine_fetch_done(struct state_machine *m, struct mvcc_fetch *fetch, int err);
+/* Lets the entry continue after its fetch. */
+void state_machine_fetch_done(struct state_machine *m);
 /* Returns true while a fetch is in flight. */
 bool state_machine_is_fetching(const struct state_machine *m);
 /* Validates and applies a membership change. Returns 0, an ERR_RPC_* that rejects it, or a fatal
@@ -112,24 +110,6 @@ MUST_USE int state_machine_identify(struct state_machine *m, const struct auth_c
 /* Returns true if users or roles have changed since `revision`, so that an earlier authorization
  * may no longer hold. */
 bool state_machine_is_auth_stale(const struct state_machine *m, uint64_t revision);
-
-/* State of an incremental read. The caller starts with a NULL pointer, and uses the state with one
- * generation only. */
-struct mvcc_txn_read;
-struct mvcc_values;
-/* Runs one step of a range. Returns:
- * - 0 when the plan is ready. If plan->needs_sort is set, a worker must run mvcc_plan_sort_run, and
- *   the call is repeated;
- * - ERR_AGAIN to be called again in a later loop iteration;
- * - ERR_COLD to be called again after a worker has run mvcc_fetch_create(*values);
- * - any other error as the request's result; the plan has then been ended. */
-MUST_USE int state_machine_range_step(struct state_machine *m, struct mvcc_plan *plan,
-                                      struct mvcc_values **values);
-/* Runs one step of a read-only txn, appending to `response`, and sets *out_rev to its revision.
- * Returns the result of mvcc_txn_read_step. */
-MUST_USE int state_machine_txn_read(struct state_machine *m, const struct wire_txn_req *txn,
-                                    struct mvcc_txn_read **read, struct buf *response,
-                                    int64_t *out_rev);
 
 /* ---- commits (commit.c) ---- */
 

@@ -260,7 +260,7 @@ static void on_applied(void *arg, uint64_t id, const struct apply_result *result
     }
     r->state = RECORD_APPLIED;
     /* This error means that the write succeeded and only its response was dropped. */
-    r->err = result->err == ERR_RPC_RESPONSE_TOO_LARGE ? 0 : result->err;
+    r->err = result->err == ERR_RPC_RESPONSE_DROPPED ? 0 : result->err;
     if (r->err == 0) {
         r->has_written = true;
         r->outcome = (struct service_outcome){.revision = result->rev,

@@ -778,6 +778,8 @@ static void build_connections(const struct flags *f, struct node_config *m)
 {
     uint64_t streams = flag_uint(f, FLAG_ID_MAX_CONCURRENT_STREAMS);
     m->memory_max = config_memory_limit(flag_uint(f, FLAG_ID_MEMORY_LIMIT));
+    /* Under any limit, a Txn can return two values of the largest size. */
+    m->driver.request_memory_max = u64_max(m->memory_max / 4, 4 * m->driver.request_bytes_max);
     m->max_concurrent_streams = streams >= UINT32_MAX ? 0 : (uint32_t)streams;
     m->ping_min_ms = flag_ms(f, FLAG_ID_GRPC_KEEPALIVE_MIN_TIME);
     m->ping_interval_ms = flag_ms(f, FLAG_ID_GRPC_KEEPALIVE_INTERVAL);

@@ -218,11 +218,16 @@ static struct write_buffer_mark current_mark(const struct write_buffer *t)
                                       .leaf_end = t->leaf_bytes};
 }
 
+void backend_entry_begin(struct backend *b)
+{
+    b->entry_start = current_mark(&b->write_buffer);
+}
+
 void backend_multistep_begin(struct backend *b)
 {
     ensure(!b->in_multistep);
     b->in_multistep = true;
-    b->multistep_start = current_mark(&b->write_buffer);
+    b->multistep_start = b->entry_start;
 }
 
 void backend_multistep_end(struct backend *b)

@@ -124,8 +124,10 @@ void backend_batch_put(struct backend_batch *batch, unsigned bucket, struct slic
  * term is `term`. An empty segment only advances the index. `now_ms` (env_mono_ms) starts the batch
  * interval. */
 void backend_seal(struct backend *b, uint64_t index, uint64_t term, uint64_t now_ms);
-/* Starts an entry that is applied over several steps. Seals exclude its changes until
- * backend_multistep_end. */
+/* Notes the position of an entry's first change, in case the entry needs several steps. */
+void backend_entry_begin(struct backend *b);
+/* Makes seals exclude the changes since backend_entry_begin, until backend_multistep_end. No seal may
+ * have happened in between. */
 void backend_multistep_begin(struct backend *b);
 /* Ends the multi-step entry. The next seal includes its changes. */
 void backend_multistep_end(struct backend *b);

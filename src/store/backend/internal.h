@@ -127,7 +127,8 @@ struct backend {
     uint64_t committed_index;
     uint64_t sealed_index;
     uint64_t sealed_term;
-    bool in_multistep; /* an entry is being applied over several steps */
+    struct write_buffer_mark entry_start; /* buffer position at backend_entry_begin */
+    bool in_multistep;                    /* an entry is being applied over several steps */
     struct write_buffer_mark
         multistep_start; /* buffer position before the current or last multi-step entry */
     struct write_buffer_mark multistep_end; /* buffer position after the last multi-step entry */

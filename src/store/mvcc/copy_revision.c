@@ -24,27 +24,6 @@ static bool event_next(struct slice events, size_t *offset, struct wire_event *o
     return wire_event_decode(s.bytes, out) == 0;
 }
 
-/* Counts the events, but no more than `max`. */
-static uint64_t events_count(struct slice events, uint64_t max)
-{
-    struct wire_scan s;
-    uint64_t count = 0;
-    for (wire_scan_init(&s, events); count < max && wire_scan_next(&s);) {
-        count++;
-    }
-    return count;
-}
-
-/* Returns false if this step has used its share of events. */
-static bool step_take(struct write_steps *w)
-{
-    if (w->is_active && w->keys_left == 0) {
-        return false;
-    }
-    w->keys_left -= w->is_active;
-    return true;
-}
-
 /* ---- the first pass ---- */
 
 /* Sets *out to the key's state before the event at `offset`, and records that event as its last.
@@ -89,12 +68,13 @@ static int events_check(struct mvcc_store *s, struct slice events)
         struct wire_event e;
         struct keystate before;
         size_t offset = w->op;
-        if (!step_take(w)) {
+        if (step_is_spent(s)) {
             return ERR_AGAIN;
         }
         if (!event_next(events, &w->op, &e)) {
             return ERR_RPC_HISTORY_DIFFERS;
         }
+        s->counts.work += WORK_LOOKUP;
         state_before(s, events, offset, e.kv.key, &before);
         if (!event_fits(&e, &before, s->txn_main)) {
             return ERR_RPC_HISTORY_DIFFERS;
@@ -144,7 +124,7 @@ static int events_apply(struct mvcc_store *s, struct slice events, uint64_t now_
     struct write_steps *w = &s->steps;
     while (w->op < events.len) {
         struct wire_event e;
-        if (!step_take(w)) {
+        if (step_is_spent(s)) {
             return ERR_AGAIN;
         }
         ensure(event_next(events, &w->op, &e));
@@ -157,22 +137,18 @@ int mvcc_apply_revision(struct mvcc_store *s, int64_t revision, struct slice eve
                         uint64_t now_ms)
 {
     struct write_steps *w = &s->steps;
-    if (w->is_suspended) {
-        write_resume(s);
-    } else if (revision != s->current_rev + 1 || events.len == 0) {
+    if (revision != s->current_rev + 1 || events.len == 0) {
         return ERR_RPC_REVISION_NOT_NEXT;
-    } else {
-        write_begin(s, events_count(events, (uint64_t)s->opts.write_keys + 1));
+    }
+    if (write_step_begin(s)) {
+        write_begin(s);
     }
     int err = w->is_checked ? 0 : events_check(s, events);
     err = err != 0 ? err : events_apply(s, events, now_ms);
-    if (err == ERR_AGAIN) {
-        return write_suspend(s);
+    if (err != ERR_AGAIN) {
+        map_deinit(&w->last_events);
+        map_init(&w->last_events);
+        w->is_checked = false;
     }
-    map_deinit(&w->last_events);
-    map_init(&w->last_events);
-    w->is_checked = false;
-    w->op = 0;
-    write_end(s);
-    return err;
+    return write_step_end(s, err);
 }

@@ -71,7 +71,7 @@ struct mvcc_index_file *mvcc_index_file_begin(struct mvcc_store *s, struct env_d
                                               const uint8_t id[BOLT_INDEX_ID_BYTES])
 {
     assert_thread(THREAD_MAIN);
-    ensure(s->txn_main == 0);
+    ensure(s->txn_sub == 0);
     ensure(!mvcc_compact_has_dropped(s)); /* X3 */
     struct mvcc_index_file *f = mem_zalloc(sizeof(*f));
     f->disk = disk;

@@ -3,7 +3,7 @@
  * Private state of the store and the functions that this module's files share.
  *
  * Reads, writes, compactions and hashes run interleaved on the main thread, and none may see a
- * partial result of another. A write normally completes within one call. A multi-step write is
+ * partial result of another. A write normally completes within one call. A longer one is
  * suspended between steps while readers continue to see the previous revision. A long read holds
  * its revision, and a hash blocks compaction until it has a view.
  *
@@ -47,21 +47,25 @@ struct mvcc_compaction {
     struct compact_leaves leaves;
 };
 
-/* State of a multi-step write (write.c). */
+/* State of the write in progress (write.c). */
 struct write_steps {
-    bool is_active;     /* the current write deletes more keys than one step allows */
-    bool is_suspended;  /* between two steps */
-    bool is_in_delete;  /* a range delete resumes at `key` */
-    uint32_t keys_left; /* keys that this step may still delete */
-    size_t op;          /* the Txn operation, lease key or event offset to resume at */
-    struct buf key;
-    int delete_err;          /* result of the current delete: 0 or ERR_RPC_RESPONSE_TOO_LARGE */
-    bool is_too_large;       /* the Txn's response exceeded the limit */
+    bool is_suspended;    /* between two steps */
+    bool is_multistep;    /* it was suspended after its first change */
+    size_t op;            /* the lease key or event offset to resume at */
+    struct buf key;       /* where a range delete resumes; empty otherwise */
+    struct mvcc_txn *txn; /* reused for each Txn and DeleteRange */
+    struct mvcc_fetch fetch;
     uint64_t ops_at_suspend; /* operation count when the write was suspended */
     int64_t last_rev;        /* revision of the last multi-step write */
     /* For copy_revision.c. */
     bool is_checked;        /* the first pass is complete */
     struct map last_events; /* hash of a key -> 1 + offset of its last checked event */
+};
+
+/* The step that is running (step.c). */
+struct step {
+    struct mvcc_fetch *fetch; /* NULL if none is */
+    uint64_t work_end;        /* it pauses when counts.work reaches this */
 };
 
 struct mvcc_store {
@@ -84,8 +88,9 @@ struct mvcc_store {
     size_t hashes_len;
     struct mvcc_counts counts;
     uint64_t ops_at_begin; /* operation count at write_begin */
-    struct buf txn_path;   /* branch taken by each Txn and nested Txn, one byte each */
-    struct buf key_buf;    /* scratch space for joining a key's prefix and suffix */
+    struct step step;
+    uint64_t charged_bytes; /* by all plans and Txns */
+    struct buf key_buf;     /* scratch space for joining a key's prefix and suffix */
 };
 
 /* Returns the newest revision in the index, including a write in progress. */
@@ -94,76 +99,125 @@ static inline int64_t store_index_rev(const struct mvcc_store *s)
     return s->txn_sub > 0 ? s->txn_main : s->current_rev;
 }
 
-/* Returns the revision that a read sees now. A read inside a write sees that write's changes. */
-static inline int64_t store_read_rev(const struct mvcc_store *s)
+/* Returns the location of a key's record. */
+static inline struct mvcc_item item_of(const struct keystate *s)
 {
-    return s->steps.is_suspended ? s->current_rev : store_index_rev(s);
+    return (struct mvcc_item){s->main, (uint32_t)s->sub, s->len};
 }
 
-/* ---- value_set.c ---- */
+/* Returns a KeyValue without its value. */
+static inline struct wire_kv kv_of(struct slice key, const struct keystate *s, int64_t lease)
+{
+    return (struct wire_kv){key, s->create_rev, s->main, s->version, SLICE_NULL, lease};
+}
 
-struct value_ref {
-    struct slice bytes;
-    struct backend_record record;
+/* The fields of a key that a request needs. Each includes the previous ones. */
+enum key_fields { FIELDS_REVISIONS, FIELDS_LEASE, FIELDS_VALUE };
+
+/* Returns true if the index lacks one of `fields`. It has the lease of the newest put only. */
+static inline bool key_needs_record(const struct keyview *key, const struct keystate *s,
+                                    enum key_fields fields)
+{
+    return fields == FIELDS_VALUE || (fields == FIELDS_LEASE && keyview_last(key)->main != s->main);
+}
+
+/* ---- step.c ---- */
+
+/* Costs in the unit of MVCC_STEP_WORK, which is about 0.1 us. */
+enum {
+    WORK_VISIT = 1,        /* the next index entry */
+    WORK_LOOKUP = 4,       /* an operation or compare, with its search in the index */
+    WORK_CHANGE = 8,       /* a put or a tombstone */
+    WORK_RECORD = 16,      /* reading a record, or sorting a row */
+    WORK_READ_BYTES = 64,  /* read from the database per unit */
+    WORK_COPY_BYTES = 512, /* copied or compared in memory per unit */
+};
+enum {
+    FETCH_HINT_OPS = 64, /* later operations or compares whose records a fetch includes */
+    RESPONSE_COPIES = 2, /* the body, and the message that the service makes of it */
 };
 
-/* Gets a record from `v`, which may be NULL, or from the backend's cache. Errors: ERR_COLD,
- * ERR_CORRUPT. */
-MUST_USE int value_get(const struct mvcc_store *s, const struct mvcc_values *v, int64_t main,
-                       int64_t sub, struct value_ref *out);
-/* Releases the page reference, if any. */
-void value_release(struct value_ref *r);
-/* Starts a prefetch round: values_begin, values_prefetch..., values_end. */
-void values_begin(struct mvcc_values *v);
-/* Adds a cached record to the set, or notes it as missing. */
-MUST_USE int values_prefetch(struct mvcc_values *v, int64_t main, int64_t sub);
-/* Ends the round. Returns ERR_COLD if any record is missing. */
-MUST_USE int values_end(struct mvcc_values *v);
-/* Returns a record that the set is known to contain. */
-struct slice values_get_present(const struct mvcc_values *v, int64_t main, int64_t sub);
+/* Starts a step with a budget of `work`. Steps do not nest. */
+void step_begin(struct mvcc_store *s, struct mvcc_fetch *fetch, uint64_t work);
+/* Ends the step with the result `err`, and returns that. */
+int step_end(struct mvcc_store *s, int err);
+
+/* Returns true if the step must pause. Work is added to counts.work only together with progress. */
+static inline bool step_is_spent(const struct mvcc_store *s)
+{
+    return s->counts.work >= s->step.work_end;
+}
+
+/* Changes the memory of a plan or Txn from *charged to `bytes`. Errors:
+ * ERR_RPC_RESPONSE_NEEDS_MEMORY, or ERR_RPC_TOO_MANY_REQUESTS if it would fit without other reads. */
+MUST_USE int memory_charge(struct mvcc_store *s, uint64_t *charged, uint64_t bytes);
+
+/* Returns all memory of a plan or Txn. */
+static inline void memory_release(struct mvcc_store *s, uint64_t *charged)
+{
+    s->charged_bytes -= *charged;
+    *charged = 0;
+}
+
+/* Gets a record from the step's fetch or from the backend's cache. Release it before the next call.
+ * Errors: ERR_CORRUPT, and ERR_COLD, which starts a new fetch if a step is running. */
+MUST_USE int record_get(struct mvcc_store *s, struct mvcc_item item, struct backend_record *out);
+/* Like record_get, but also validates and decodes the record, and counts the work. */
+MUST_USE int record_decode(struct mvcc_store *s, const struct keystate *state,
+                           struct backend_record *out, struct wire_kv *out_kv);
+/* Adds a hint to the fetch after ERR_COLD. Returns false if the fetch is full. */
+bool fetch_add(struct mvcc_store *s, struct mvcc_item item);
+/* Adds a hint for `key` as of `rev`, if it exists. */
+void fetch_add_key(struct mvcc_store *s, struct slice key, int64_t rev);
+/* Adds hints for the next keys of a scan that needs `fields`. Advances `it`. */
+void fetch_add_scan(struct mvcc_store *s, struct keyindex_iter *it, enum key_fields fields);
 
 /* ---- write.c ---- */
 
-/* Starts a write. `deletes` is an estimate of the keys that it deletes, or 0 if it cannot be
- * suspended. Above opts.write_keys it becomes a multi-step write. */
-void write_begin(struct mvcc_store *s, uint64_t deletes);
-/* Ends the write and advances the revision if anything changed. */
-void write_end(struct mvcc_store *s);
-/* Suspends a multi-step write and returns ERR_AGAIN. */
-MUST_USE int write_suspend(struct mvcc_store *s);
-/* Starts the next step of a suspended write. */
-void write_resume(struct mvcc_store *s);
+/* Starts a step of a write. Returns true for the first. */
+bool write_step_begin(struct mvcc_store *s);
+/* Opens the next revision for changes. Called at most once per write. */
+void write_begin(struct mvcc_store *s);
+/* Ends the step and returns `err`. If that is 0 or ERR_RPC_*, the write ends, and the revision
+ * advances if anything changed. Otherwise the write is suspended. */
+int write_step_end(struct mvcc_store *s, int err);
 /* Adds a put to the write. `pos` comes from keyindex_find. */
 void write_put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice key,
                    struct slice value, int64_t lease);
 /* Adds the tombstone of the live key at `pos` to the write. */
 void write_delete_one(struct mvcc_store *s, struct keyindex_pos *pos);
-/* Checks that the put's lease exists, and its key too if ignore_value or ignore_lease is set. */
-MUST_USE int write_put_check(const struct mvcc_store *s, const struct wire_put_req *req);
-/* The same inside a Txn, where the order of the checks depends on the compatibility version. */
+/* Checks that the lease of a put in a Txn exists, and its key too if ignore_value or ignore_lease is
+ * set. The order depends on the compatibility version. */
 MUST_USE int write_txn_put_check(const struct mvcc_store *s, const struct wire_put_req *req);
-/* Appends prev_kv to a non-NULL `body` if requested, then puts. Only ERR_RPC_RESPONSE_TOO_LARGE
- * leaves an effect. */
-MUST_USE int write_put(struct mvcc_store *s, const struct wire_put_req *req,
-                       const struct mvcc_values *v, struct buf *body);
-/* Appends `deleted` and prev_kvs to a non-NULL `body`, then deletes. After ERR_AGAIN, call it again
- * in the next step, which appends nothing. */
-MUST_USE int write_delete(struct mvcc_store *s, const struct wire_delete_req *req,
-                          const struct mvcc_values *v, struct buf *body);
-/* Returns the number of bytes that write_put will append. */
-size_t write_put_body_size(const struct mvcc_store *s, const struct wire_put_req *req);
-/* Returns the number of bytes that write_delete will append for these keys. */
-uint64_t write_delete_body_size(struct keysum sum, bool prev_kv);
+/* Returns true if the put reads the key's old record. `body` may be NULL. */
+bool write_put_needs_record(const struct wire_put_req *req, const struct buf *body);
+/* Appends prev_kv to a non-NULL `body` if requested, then puts. An error of record_decode leaves no
+ * effect. */
+MUST_USE int write_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body);
+/* Deletes the first *left live keys at or after `from`, counting down. After ERR_AGAIN, call it
+ * again in the next step. */
+MUST_USE int write_delete(struct mvcc_store *s, struct slice from, uint64_t *left);
 /* Returns the count and encoded size of the live keys in a range, which may be a single key. */
 struct keysum write_range_sum(const struct mvcc_store *s, const struct keyrange *r);
-/* Prefetches the old value if the put needs it. */
-MUST_USE int write_put_prefetch(const struct mvcc_store *s, const struct wire_put_req *req,
-                                bool has_waiter, struct mvcc_values *v);
-/* Prefetches the old values if the response needs them. */
-MUST_USE int write_delete_prefetch(struct mvcc_store *s, const struct wire_delete_req *req,
-                                   bool has_waiter, struct mvcc_values *v);
 
-/* ---- txn.c ---- */
+/* ---- txn.c, txn_compare.c ---- */
+
+/* Creates an idle Txn. Free it with mvcc_txn_destroy. */
+struct mvcc_txn *txn_create(struct mvcc_store *s, bool is_write);
+
+/* Progress in the compares of one Txn. It is zero before the first and after the last. */
+struct compare_cursor {
+    size_t at;
+    struct buf key; /* where the current compare resumes */
+    bool has_match; /* its range contains a key */
+};
+
+/* Sets *out to whether all compares of `req` hold at `rev`. Runs inside a step. Returns 0, ERR_AGAIN
+ * or an error of record_decode. */
+MUST_USE int txn_compares_hold(struct mvcc_store *s, const struct wire_txn_req *req, int64_t rev,
+                               struct compare_cursor *cursor, bool *out);
+
+/* ---- range_plan.c ---- */
 
 /* The current and compact revisions at the start of a read. */
 struct read_snapshot {
@@ -171,62 +225,34 @@ struct read_snapshot {
     int64_t compact_rev;
 };
 
-/* Evaluates a compare with any target except VALUE. `s` is NULL for a missing key. */
-bool txn_index_holds(const struct wire_compare *c, int64_t lease, const struct keystate *s);
-/* Evaluates a VALUE compare. */
-bool txn_value_holds(const struct wire_compare *c, struct slice value);
-/* Evaluates a compare whose range contains no key. */
-bool txn_missing_holds(const struct wire_compare *c);
-/* Returns ERR_RPC_FUTURE_REV or ERR_RPC_COMPACTED if the range's revision is not readable. */
-MUST_USE int txn_range_check(const struct read_snapshot *now, const struct wire_range_req *req);
-/* Appends the `succeeded` field of a TxnResponse. */
-void txn_succeeded_append(struct buf *body, bool succeeded);
-/* Appends the start of a ResponseOp, through its header, and reserves `body_bytes` more. Returns
- * false if the response would be too large. */
-bool txn_op_begin(struct buf *body, enum wire_op_kind kind, int64_t rev, uint64_t body_bytes);
-
-/* ---- range_plan.c ---- */
-
-/* Like mvcc_plan_begin, as of `now`. The caller holds the revision that `req` reads. */
+/* Like mvcc_plan_begin, as of `now`. The caller keeps the revision that `req` reads from being
+ * compacted. */
 MUST_USE int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
                            const struct read_snapshot *now, struct mvcc_plan *plan);
-/* Like mvcc_plan_build, but subtracts the visited keys from *keys_left, which must be > 0. */
-MUST_USE int plan_build(struct mvcc_plan *plan, uint64_t *keys_left);
-
+/* Like mvcc_plan_build, inside a running step. Does not end the plan after an error. */
+MUST_USE int plan_build(struct mvcc_plan *plan);
 /* Refills items[] until `want` items are available from item_at, or none is left. */
 void plan_load(struct mvcc_plan *plan, uint64_t want);
-/* Prefetches the values of a range inside a Txn. `extra` is the number of keys that earlier
- * operations may change; the limit is raised by it. */
-MUST_USE int plan_prefetch(struct mvcc_store *s, const struct wire_range_req *req, uint64_t extra,
-                           struct mvcc_values *v);
 
 /* ---- range_sort.c ---- */
 
-/* Adds a match. Returns ERR_RPC_RESPONSE_TOO_LARGE if the values to load exceed the limit. */
-MUST_USE int plan_rows_add(struct mvcc_plan *plan, const struct keyview *key,
-                           const struct keystate *state);
-/* Returns true if `state` is the key's newest, so that key->lease applies to it. */
-bool plan_is_newest(const struct keyview *key, const struct keystate *state);
-/* Returns true if there are too many rows to sort on the main thread. */
-bool plan_sort_is_large(const struct mvcc_plan *plan);
-/* Returns true if the order or a lease can only be read from the records. */
-bool plan_rows_need_values(const struct mvcc_plan *plan);
-/* Sorts the rows, applies the limit and converts them to items[]. */
-void plan_rows_finish(struct mvcc_plan *plan);
+/* Adds a match. `kv` has no value, and `value` is empty unless it is the sort field. Fails like
+ * memory_charge. */
+MUST_USE int plan_rows_add(struct mvcc_plan *plan, struct mvcc_item item, const struct wire_kv *kv,
+                           struct slice value);
+/* Sorts the rows and converts them to items[]. Returns 0 or ERR_AGAIN. */
+MUST_USE int plan_rows_sort(struct mvcc_plan *plan);
 /* Frees the rows, if any. */
 void plan_rows_destroy(struct mvcc_plan *plan);
-/* Prefetches the records that the rows need. */
-MUST_USE int plan_rows_prefetch(const struct mvcc_plan *plan, struct mvcc_values *v);
 
 /* ---- range_serialize.c ---- */
 
-/* Appends to items[]. */
+/* Appends to items[] and counts the item as loaded. */
 void plan_items_add(struct mvcc_plan *plan, struct mvcc_item item);
-/* Appends a KeyValue without its value and returns its size. A lease of 0 is omitted. */
-size_t plan_kv_append(struct buf *out, struct slice key, const struct keystate *state,
-                      int64_t lease);
-/* Returns the size of such a KeyValue without a lease. */
-size_t plan_kv_size(struct slice key, const struct keystate *state);
+/* Charges a plan that keeps all its items for their memory. Fails like memory_charge. */
+MUST_USE int plan_items_charge(struct mvcc_plan *plan);
+/* Appends a KeyValue to kv_bytes and returns its size. */
+uint32_t plan_kv_append(struct mvcc_plan *plan, struct wire_kv kv);
 /* Computes body_bytes from kvs_bytes and the trailer. */
 void plan_totals_set(struct mvcc_plan *plan);
 

@@ -9,20 +9,20 @@
  * request. A range request therefore starts as a *plan*: the matching keys, their order and the
  * response size, computed without reading values. Executing the plan copies stored bytes into the
  * response. ERR_COLD means that a value is not cached and the worker pool must read it. A plan
- * hands it a *fragment* of the response; a write collects a *value set* before it changes anything.
+ * hands it a *fragment* of the response.
  *
- *   write:  prefetch -> [ERR_COLD: fetch on a worker -> prefetch] -> apply
- *   read:   plan -> next... -> [ERR_COLD: read a fragment on a worker] -> next...
+ * Writes, Txns and the building of plans run in *steps* of bounded work. A step returns ERR_AGAIN
+ * to continue in a later loop iteration, or ERR_COLD to continue after a *fetch* on the worker pool.
  *
  * Invariants:
- * - I1: a write changes nothing until all values that it needs are in memory.
+ * - I1: no result depends on what is cached, and no change depends on the available memory.
  * - I2: a record is removed only after its revision has left the index. The index drops only what
  *   is invisible at the compact revision and at every held revision.
  * - I3: the index equals the one rebuilt from the records (mvcc_check_records).
  *
  * Ownership: requests are borrowed for the call. A plan copies what it needs.
  * Thread: main, unless stated otherwise. Validation functions are pure.
- * Limits: LIMIT_RESPONSE_BYTES (also for all values of a sort by VALUE), LIMIT_PLAN_CHUNK_BYTES,
+ * Limits: mvcc_options.request_memory_max, LIMIT_RESPONSE_BYTES, LIMIT_PLAN_CHUNK_BYTES,
  * LIMIT_COMPACTION_BATCH.
  * Errors: ERR_RPC_* is for the client. ERR_CORRUPT means that the file contradicts the index, and
  * the member must stop.
@@ -41,7 +41,7 @@ struct lessor;
 struct compat_state;
 struct compat_rules;
 struct mvcc_store;
-struct mvcc_values;
+struct mvcc_txn;
 
 enum {
     MVCC_HASHES_MAX = 10, /* compaction hashes cached (storage-formats 6.5) */
@@ -52,7 +52,7 @@ enum {
     MVCC_STEP_KEYS = 4096, /* keys visited per compaction step */
     /* a compaction step ends after reading this much of the file */
     MVCC_STEP_BYTES = 8 << 20,
-    MVCC_WRITE_KEYS = 2048,     /* keys deleted per step of a write, about 2 ms */
+    MVCC_STEP_WORK = 16384,     /* per step of a request, in index entries visited: about 2 ms */
     MVCC_PREFETCH_KEYS_MAX = 8, /* larger batches evict each other from the CPU cache */
     /* most that a compaction step is charged for rewriting one database leaf */
     MVCC_LEAF_BYTES = 16 << 10,
@@ -69,7 +69,7 @@ struct mvcc_event {
     int64_t version;
     struct backend_rev prev_rev; /* main is 0 if the key did not exist */
     uint32_t prev_len;
-    bool is_multistep; /* part of a multi-step write; the revision is not visible yet */
+    bool is_multistep; /* an earlier step has made changes in the same revision */
 };
 
 struct mvcc_options {
@@ -79,7 +79,10 @@ struct mvcc_options {
     /* compatibility version; outlives the store; NULL = COMPAT_LATEST */
     const struct compat_state *compat;
     uint32_t refill_items; /* items that a plan buffers; 0 = MVCC_REFILL_ITEMS */
-    uint32_t write_keys;   /* keys deleted per step; 0 = MVCC_WRITE_KEYS */
+    uint32_t write_keys;   /* keys changed per step; 0 = as MVCC_STEP_WORK allows */
+    /* Bytes for a sort, or for the response of a Txn or DeleteRange. Concurrent reads share them.
+     * 0 = unlimited. */
+    uint64_t request_memory_max;
     /* Called inside the write, once per change, in revision order. May be NULL. */
     void (*on_event)(void *arg, const struct mvcc_event *event);
     void *on_event_arg;
@@ -87,7 +90,7 @@ struct mvcc_options {
 
 /* Creates an empty store at revision 1. The backend and lessor must outlive it. */
 struct mvcc_store *mvcc_create(const struct mvcc_options *opts);
-/* Frees the store, which may be NULL. No hold, hash or write may be in progress. */
+/* Frees the store, which may be NULL. No hold or hash may exist. A suspended write is discarded. */
 void mvcc_destroy(struct mvcc_store *s);
 
 /* Iterator over the records of the `key` bucket, in order. `next` returns 0, ERR_END or an error.
@@ -158,6 +161,7 @@ struct mvcc_counts {
     uint64_t txns;
     uint64_t put_bytes; /* keys and values */
     uint64_t compacted; /* records removed by compaction */
+    uint64_t work;      /* of all steps, in the unit of MVCC_STEP_WORK */
     struct mvcc_written written;
 };
 /* Returns the counters. The pointer is valid as long as the store. */
@@ -194,28 +198,21 @@ void mvcc_check(const struct mvcc_store *s);
 /* Returns true if the index equals the one rebuilt from `records`. */
 bool mvcc_check_records(const struct mvcc_store *s, const struct mvcc_source *records);
 
-/* ---- value sets ---- */
+/* ---- fetches ---- */
 
-/* Creates an empty value set, which keeps the records that one request needs in memory. */
-struct mvcc_values *mvcc_values_create(struct mvcc_store *s);
-/* Releases page references and frees the set, which may be NULL. */
-void mvcc_values_destroy(struct mvcc_values *v);
-/* Empties the set and releases its page references. Keeps the memory for reuse. */
-void mvcc_values_clear(struct mvcc_values *v);
-/* Adds a copy of the record at `rev`, unless the set has it. */
-void mvcc_values_add(struct mvcc_values *v, struct backend_rev rev, struct slice stored);
-/* Returns the number of uncached records that the last prefetch found. */
-size_t mvcc_values_missing_count(const struct mvcc_values *v);
-
-/* A job that reads the records that a value set lacks. */
-struct mvcc_fetch;
-/* Creates a fetch for the missing records of `v`. Call it after ERR_COLD. */
-struct mvcc_fetch *mvcc_fetch_create(const struct mvcc_values *v);
-/* Reads the records from `view`. Returns ERR_CORRUPT if one is absent, ERR_NOMEM or a read error.
- * Thread: worker pool. */
+/* The record that a step found uncached, and a bounded number of records that it will probably need
+ * next. A zeroed struct is empty. The fields are private. */
+struct mvcc_fetch {
+    struct fetch_record *records;
+    size_t len;
+    size_t cap;
+    uint64_t bytes;
+};
+/* Reads the records after ERR_COLD, from a view acquired since then. Returns ERR_CORRUPT or a read
+ * error for the record that the step needs, and may then be repeated. Thread: worker pool. */
 MUST_USE int mvcc_fetch_run(struct mvcc_fetch *f, struct backend_view *view);
-/* Adds the fetched records to `v`, unless it is NULL, and frees the fetch. */
-void mvcc_fetch_finish(struct mvcc_fetch *f, struct mvcc_values *v);
+/* Frees the records of a request that is abandoned after ERR_COLD. */
+void mvcc_fetch_clear(struct mvcc_fetch *f);
 
 /* ---- writes ---- */
 
@@ -223,40 +220,25 @@ void mvcc_fetch_finish(struct mvcc_fetch *f, struct mvcc_values *v);
  * writes to them. */
 void mvcc_prefetch_index(const struct mvcc_store *s, const struct slice *keys, size_t count);
 
-/* Collects the values that applying `req` needs into `v`.
+/* Runs one step of a Put. After the last, mvcc_rev is the revision for the response header.
  *
- * has_waiter  a client awaits the response, so values for prev_kv and ranges are needed.
- *
- * Returns 0 if the request can be applied in this loop iteration. On ERR_COLD, run an mvcc_fetch
- * and call again. Other errors: ERR_CORRUPT, backend errors. */
-MUST_USE int mvcc_prefetch_put(struct mvcc_store *s, const struct wire_put_req *req,
-                               bool has_waiter, struct mvcc_values *v);
-/* Like mvcc_prefetch_put, for DeleteRange. */
-MUST_USE int mvcc_prefetch_delete(struct mvcc_store *s, const struct wire_delete_req *req,
-                                  bool has_waiter, struct mvcc_values *v);
-
-/* Applies a Put as one revision. Afterwards mvcc_rev is the revision for the response header.
- *
- * v     the prefetched values; may be NULL if the request needs none.
  * body  receives the response without its header; NULL if no client is waiting.
  *
- * ERR_RPC_LEASE_NOT_FOUND and ERR_RPC_KEY_NOT_FOUND leave the store unchanged. With
- * ERR_RPC_RESPONSE_TOO_LARGE the write has taken effect, but the response cannot be sent. Reading
- * the old value fails, without any effect, with ERR_CORRUPT, or with ERR_COLD if it was not
- * prefetched. */
-MUST_USE int mvcc_apply_put(struct mvcc_store *s, const struct wire_put_req *req,
-                            struct mvcc_values *v, struct buf *body);
-/* Applies a DeleteRange as one revision. Arguments and ERR_RPC_RESPONSE_TOO_LARGE are as for
- * mvcc_apply_put.
- *
- * Deleting more than mvcc_options.write_keys keys is a multi-step write, which returns ERR_AGAIN.
- * Repeat the call in later loop iterations, without a prefetch, until it returns something else;
- * `body` may be NULL by then. Meanwhile readers see the previous revision, and no other write may
- * start. */
+ * ERR_AGAIN and ERR_COLD (run mvcc_write_fetch first) suspend the write. Repeat the call with the
+ * same `req`, and the same `body` or NULL. Meanwhile readers see the previous revision, and no other
+ * write may start. ERR_RPC_LEASE_NOT_FOUND and ERR_RPC_KEY_NOT_FOUND leave the store unchanged. After
+ * ERR_CORRUPT or a read error the write stays suspended, so that no part of it is committed. */
+MUST_USE int mvcc_apply_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body);
+/* Like mvcc_apply_put, for DeleteRange. With ERR_RPC_RESPONSE_DROPPED the write has taken effect,
+ * but its response did not fit. */
 MUST_USE int mvcc_apply_delete(struct mvcc_store *s, const struct wire_delete_req *req,
-                               struct mvcc_values *v, struct buf *body);
-/* Returns true between the steps of a multi-step write. */
+                               struct buf *body);
+/* Returns the fetch that a write waits for after ERR_COLD. The store owns it. */
+struct mvcc_fetch *mvcc_write_fetch(struct mvcc_store *s);
+/* Returns true between the steps of a write. */
 bool mvcc_write_is_suspended(const struct mvcc_store *s);
+/* Returns true during a *multi-step write*: one that was suspended after its first change. */
+bool mvcc_write_is_multistep(const struct mvcc_store *s);
 /* Returns the revision of the last multi-step write, or 0. It may have millions of records. */
 int64_t mvcc_last_multistep_rev(const struct mvcc_store *s);
 /* Returns a lower bound for the response size if `req` were applied now, so that the proposer can
@@ -264,6 +246,12 @@ int64_t mvcc_last_multistep_rev(const struct mvcc_store *s);
 uint64_t mvcc_put_response_bytes(const struct mvcc_store *s, const struct wire_put_req *req);
 /* Like mvcc_put_response_bytes, for DeleteRange. */
 uint64_t mvcc_delete_response_bytes(const struct mvcc_store *s, const struct wire_delete_req *req);
+/* Estimates the memory that the tombstones of `req` would need until they are committed. */
+uint64_t mvcc_delete_write_bytes(const struct mvcc_store *s, const struct wire_delete_req *req);
+/* Checks estimates, in bytes, against the limits. Returns 0, ERR_RPC_RESPONSE_TOO_LARGE,
+ * ERR_RPC_RESPONSE_NEEDS_MEMORY or ERR_RPC_WRITE_NEEDS_MEMORY. */
+MUST_USE int mvcc_check_memory(const struct mvcc_store *s, uint64_t response_bytes,
+                               uint64_t write_bytes);
 /* Deletes the lease's keys in byte order as one revision, then removes the lease. Returns
  * ERR_RPC_LEASE_NOT_FOUND, or ERR_AGAIN like mvcc_apply_delete. */
 MUST_USE int mvcc_apply_lease_revoke(struct mvcc_store *s, int64_t lease_id);
@@ -315,14 +303,11 @@ enum mvcc_plan_mode {
 /* The result of a range request and the progress of sending it. The caller owns the struct and must
  * not move it. */
 struct mvcc_plan {
-    /* Result; valid once the plan is built and sorted. */
+    /* Result; valid once the plan is built. */
     int64_t header_rev;
     int64_t count;
     bool more;
-    bool is_built;       /* if false, call mvcc_plan_build */
-    bool needs_values;   /* if true, call mvcc_plan_values, then mvcc_plan_sort_values */
-    bool may_defer_sort; /* input, set after begin: allows a large sort to run on a worker */
-    bool needs_sort;     /* if true, call mvcc_plan_sort_begin, then mvcc_plan_sort_run */
+    bool is_built; /* if false, call mvcc_plan_build */
     uint64_t item_count;
     uint64_t body_bytes; /* size of the response without its header: kvs, more, count */
 
@@ -335,15 +320,16 @@ struct mvcc_plan {
     int64_t max_mod, min_mod, max_create, min_create;
     int32_t sort_target;
     bool is_descending;
-    bool keys_only;     /* items are sent from kv_bytes instead of their records */
-    bool strips_values; /* keys_only, sorted by VALUE */
-    bool keeps_lease;   /* keys_only returns the lease (3.5, 3.6); see range_sort.c */
+    bool keys_only;   /* items are sent from kv_bytes instead of their records */
+    bool keeps_lease; /* keys_only returns the lease: up to 3.6, and in a sort by VALUE */
+    bool is_prev_kvs; /* the items are the prev_kvs of a DeleteRangeResponse */
+    bool is_scanned;  /* only the sort remains */
     bool count_only;
     bool is_open_end;
     bool is_count_known;
     /* the limit applies before sorting (no sort, or order NONE without filters) */
     bool is_limit_first;
-    bool is_chunked;    /* RangeStream: mvcc_plan_next omits the trailer */
+    bool is_chunked;    /* mvcc_plan_next omits the trailer */
     uint64_t matched;   /* keys that passed the filters */
     uint64_t kvs_bytes; /* encoded size of kvs */
     uint64_t emitted;   /* items sent completely */
@@ -360,41 +346,30 @@ struct mvcc_plan {
     struct buf kv_bytes; /* keys_only: the encoded KeyValues of items[], in order */
     size_t kv_at;        /* offset of the current item in kv_bytes */
     struct buf range_end;
-    struct buf scan_key;              /* where the build resumes */
-    struct buf load_key;              /* where loading resumes */
-    struct plan_rows *rows;           /* set until the sort is finished */
-    const struct mvcc_values *values; /* consulted before the backend; may be NULL */
+    struct buf scan_key;    /* where the build resumes */
+    struct buf load_key;    /* where loading resumes */
+    struct plan_rows *rows; /* set until the sort is finished */
+    uint64_t charged_bytes; /* against mvcc_options.request_memory_max */
 };
 
-/* Plans a range request in one call. `req` must have passed mvcc_range_validate.
+/* Starts to plan a range request at mvcc_rev. `req` must have passed mvcc_range_validate.
  *
  * Errors, in the order of client-api 2.1.1: ERR_RPC_FUTURE_REV, ERR_RPC_COMPACTED,
  * ERR_RPC_RESPONSE_TOO_LARGE. Call mvcc_plan_end only after success. */
-MUST_USE int mvcc_plan_range(struct mvcc_store *s, const struct wire_range_req *req,
-                             struct mvcc_plan *plan);
-/* Like mvcc_plan_range, but leaves the index scan to mvcc_plan_build. Unlike mvcc_plan_range, it
- * counts the request in mvcc_counts.ranges. */
 MUST_USE int mvcc_plan_begin(struct mvcc_store *s, const struct wire_range_req *req,
                              struct mvcc_plan *plan);
-/* Visits up to `keys_max` keys. Returns 0 when the plan is built, or ERR_AGAIN to continue. On
- * ERR_RPC_RESPONSE_TOO_LARGE it has ended the plan. */
-MUST_USE int mvcc_plan_build(struct mvcc_plan *plan, uint64_t keys_max);
+/* Runs one step of the index scan and the sort.
+ *
+ * fetch  empty at first, and the same in every step.
+ * work   > 0, normally MVCC_STEP_WORK.
+ *
+ * Returns 0 when the plan is built, ERR_AGAIN to continue, or ERR_COLD to continue after
+ * mvcc_fetch_run. Any other error has ended the plan: ERR_RPC_RESPONSE_TOO_LARGE,
+ * ERR_RPC_RESPONSE_NEEDS_MEMORY, ERR_RPC_TOO_MANY_REQUESTS (other reads use the memory) or
+ * ERR_CORRUPT. */
+MUST_USE int mvcc_plan_build(struct mvcc_plan *plan, struct mvcc_fetch *fetch, uint64_t work);
 /* Frees the plan's memory and releases its hold. Call exactly once. */
 void mvcc_plan_end(struct mvcc_plan *plan);
-
-/* Collects the values of a plan with `needs_values`. Returns 0 or ERR_COLD, like
- * mvcc_prefetch_put. */
-MUST_USE int mvcc_plan_values(struct mvcc_plan *plan, struct mvcc_values *v);
-/* Sorts with the collected values and applies the limit. Errors: ERR_CORRUPT,
- * ERR_RPC_RESPONSE_TOO_LARGE. The caller must still end the plan after an error. */
-MUST_USE int mvcc_plan_sort_values(struct mvcc_plan *plan, struct mvcc_values *v);
-
-/* Prepares a plan with `needs_sort` for a worker by copying the values that are only in the write
- * buffer. Errors: ERR_NOMEM, ERR_CORRUPT. */
-MUST_USE int mvcc_plan_sort_begin(struct mvcc_plan *plan);
-/* Reads the remaining values from the backend's newest view, sorts and applies the limit. Any error
- * is final. Thread: worker pool. */
-MUST_USE int mvcc_plan_sort_run(struct mvcc_plan *plan, struct backend_view *view);
 
 /* An output buffer of `cap` bytes, of which `len` are used. */
 struct mvcc_sink {

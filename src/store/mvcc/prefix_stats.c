@@ -117,17 +117,6 @@ uint64_t mvcc_live_bytes(const struct mvcc_store *s)
 
 /* ---- growth estimates ---- */
 
-uint64_t mvcc_tombstone_bytes(const struct mvcc_store *s, const struct wire_delete_req *req)
-{
-    /* The index totals whole records. A key is no longer than its record, and rarely longer than
-     * KEY_BYTES. */
-    enum { KEY_BYTES = 96, OVERHEAD_BYTES = 40 };
-    struct keyrange range = keyrange_make(req->key, req->range_end);
-    struct keysum sum = write_range_sum(s, &range);
-    uint64_t keys = sum.count * KEY_BYTES;
-    return (sum.bytes < keys ? sum.bytes : keys) + sum.count * OVERHEAD_BYTES;
-}
-
 /* kube-apiserver writes this key, creating it the first time, before each compaction. */
 static bool is_kube_compaction(const struct wire_put_req *req)
 {

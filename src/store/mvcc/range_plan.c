@@ -9,11 +9,12 @@
  * - SINGLE: one lookup.
  * - LAZY (key order): the scan keeps the first refill_items items and only counts the rest, which
  *   are reloaded when needed. At the newest revision, without filters and within the limit, the
- *   tree's totals replace the scan.
+ *   tree's totals replace the scan. A keys_only plan with leases keeps all its items, because a
+ *   later put would remove a lease from the index.
  * - SORTED: all matches become rows (range_sort.c).
  *
  * Invariants:
- * - P1: the plan holds its revision, so reloading finds exactly the items that were counted.
+ * - P1: the plan's revision is not compacted, so reloading finds exactly the items that were counted.
  * - P2: loaded <= item_count, and `emitted` never decreases.
  * - P3: a plan is ended once.
  *
@@ -104,10 +105,10 @@ static void sort_set(struct mvcc_plan *p, const struct wire_range_req *req)
     p->sort_target = is_known ? req->sort_target : WIRE_SORT_KEY;
     p->is_descending = is_known && req->sort_order == WIRE_SORT_DESCEND;
     bool is_sorted = p->sort_target != WIRE_SORT_KEY || p->is_descending;
-    p->strips_values = req->keys_only && p->sort_target == WIRE_SORT_VALUE;
-    p->keys_only = req->keys_only && !p->strips_values;
-    p->keeps_lease = p->keys_only && p->store->opts.compat->rules->keys_only_keeps_lease;
-    p->mode = is_sorted || p->keeps_lease ? MVCC_PLAN_SORTED : MVCC_PLAN_LAZY;
+    p->keys_only = req->keys_only;
+    p->keeps_lease = p->keys_only && (p->store->opts.compat->rules->keys_only_keeps_lease ||
+                                      p->sort_target == WIRE_SORT_VALUE);
+    p->mode = is_sorted ? MVCC_PLAN_SORTED : MVCC_PLAN_LAZY;
     p->is_limit_first = !is_sorted || (req->sort_order == WIRE_SORT_NONE && !has_filters(p));
 }
 
@@ -124,7 +125,7 @@ static bool single_build(struct mvcc_plan *p, struct slice key)
         plan_totals_set(p);
         return true;
     }
-    if (p->keeps_lease && !plan_is_newest(&pos.view, &state)) {
+    if (p->keeps_lease && key_needs_record(&pos.view, &state, FIELDS_LEASE)) {
         return false;
     }
     p->is_built = true;
@@ -133,10 +134,10 @@ static bool single_build(struct mvcc_plan *p, struct slice key)
         plan_totals_set(p);
         return true;
     }
-    struct mvcc_item item = {state.main, (uint32_t)state.sub, state.len};
+    struct mvcc_item item = item_of(&state);
     if (p->keys_only) {
         int64_t lease = p->keeps_lease ? pos.view.lease : 0;
-        item.len = (uint32_t)plan_kv_append(&p->kv_bytes, key, &state, lease);
+        item.len = plan_kv_append(p, kv_of(key, &state, lease));
     }
     p->inline_item = item;
     p->items = &p->inline_item;
@@ -199,9 +200,9 @@ int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
     };
     sort_set(plan, req);
     ensure(rev >= mvcc_history_rev(s)); /* otherwise keys would be missing from the result */
-    mvcc_hold_add(s, &plan->hold, rev);
+    list_node_init(&plan->hold.node);
     struct keyrange r = keyrange_make(req->key, req->range_end);
-    if (r.is_single && !plan->strips_values && single_build(plan, req->key)) {
+    if (r.is_single && single_build(plan, req->key)) {
         plan->mode = MVCC_PLAN_SINGLE;
         return 0;
     }
@@ -221,11 +222,15 @@ int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
     return 0;
 }
 
-static int plan_begin(struct mvcc_store *s, const struct wire_range_req *req,
-                      struct mvcc_plan *plan)
+int mvcc_plan_begin(struct mvcc_store *s, const struct wire_range_req *req, struct mvcc_plan *plan)
 {
-    const struct read_snapshot now = {store_read_rev(s), s->compact_rev};
-    return plan_begin_at(s, req, &now, plan);
+    const struct read_snapshot now = {s->current_rev, s->compact_rev};
+    int err = plan_begin_at(s, req, &now, plan);
+    if (err == 0) {
+        mvcc_hold_add(s, &plan->hold, plan->rev);
+        s->counts.ranges++;
+    }
+    return err;
 }
 
 void mvcc_plan_end(struct mvcc_plan *plan)
@@ -240,138 +245,140 @@ void mvcc_plan_end(struct mvcc_plan *plan)
     buf_deinit(&plan->scan_key);
     buf_deinit(&plan->load_key);
     plan_rows_destroy(plan);
+    memory_release(plan->store, &plan->charged_bytes);
     plan->store = NULL; /* makes a second mvcc_plan_end fail its assertion */
     plan->items = NULL;
 }
 
 /* ---- build ---- */
 
-static void lazy_add(struct mvcc_plan *p, const struct keyview *v, const struct keystate *s)
+static enum key_fields fields_of(const struct mvcc_plan *p)
 {
-    uint32_t buffered_max = p->store->opts.refill_items;
-    ensure(p->mode == MVCC_PLAN_LAZY);
-    p->matched++;
-    if (p->limit > 0 && p->matched > (uint64_t)p->limit) {
-        return;
-    }
-    struct mvcc_item item = {s->main, (uint32_t)s->sub, s->len};
-    bool is_kept = p->items_len < buffered_max;
-    if (p->keys_only) {
-        struct slice key = keyview_key(v, &p->store->key_buf);
-        item.len =
-            (uint32_t)(is_kept ? plan_kv_append(&p->kv_bytes, key, s, 0) : plan_kv_size(key, s));
-    }
-    p->kvs_bytes += 1 + varint_len(item.len) + item.len;
-    if (is_kept) {
+    return p->sort_target == WIRE_SORT_VALUE ? FIELDS_VALUE
+           : p->keeps_lease                  ? FIELDS_LEASE
+                                             : FIELDS_REVISIONS;
+}
+
+static int lazy_add(struct mvcc_plan *p, const struct keyview *v, struct mvcc_item item,
+                    const struct wire_kv *kv)
+{
+    p->kvs_bytes += keysum_of(item.len).bytes;
+    if (p->keeps_lease || p->matched < p->store->opts.refill_items) {
         plan_items_add(p, item);
-        p->loaded++;
-    } else if (p->loaded == buffered_max && p->matched == (uint64_t)buffered_max + 1) {
+        if (p->keys_only) {
+            wire_kv_encode(kv, buf_extend(&p->kv_bytes, item.len));
+        }
+    } else if (p->matched == p->loaded) {
         keyview_copy_key(v, &p->load_key);
     }
+    return p->keeps_lease ? plan_items_charge(p) : 0;
 }
 
-/* Returns true once the limit is exceeded and the count is known without scanning further. */
-static bool can_stop_scan(const struct mvcc_plan *p)
+/* Adds a match. `stored` has its lease and value, if the plan needs them. */
+static int match_add(struct mvcc_plan *p, const struct keyview *v, const struct keystate *s,
+                     const struct wire_kv *stored)
 {
-    ensure(!p->is_built);
-    return p->is_count_known && (p->mode == MVCC_PLAN_LAZY || p->is_limit_first) && p->limit > 0 &&
-           p->matched > (uint64_t)p->limit;
-}
-
-static int scan_add(struct mvcc_plan *p, const struct keyview *v, const struct keystate *s)
-{
-    ensure(!p->is_built);
-    if (!p->is_count_known) {
-        p->count++;
-    }
-    if (p->count_only || !passes_filters(p, s)) {
-        return 0;
+    struct mvcc_item item = item_of(s);
+    struct wire_kv kv = kv_of(SLICE_NULL, s, p->keeps_lease ? stored->lease : 0);
+    if (p->keys_only) {
+        kv.key = keyview_key(v, &p->store->key_buf);
+        item.len = (uint32_t)wire_kv_size(&kv);
+        p->store->counts.work += item.len / WORK_COPY_BYTES;
     }
     if (p->mode == MVCC_PLAN_LAZY) {
-        lazy_add(p, v, s);
-        return 0;
+        return lazy_add(p, v, item, &kv);
     }
-    p->matched++;
-    if (p->is_limit_first && p->limit > 0 && p->matched > (uint64_t)p->limit + 1) {
-        return 0;
-    }
-    return plan_rows_add(p, v, s);
+    return plan_rows_add(p, item, &kv, fields_of(p) == FIELDS_VALUE ? stored->value : SLICE_NULL);
 }
 
-static int build_finish(struct mvcc_plan *p)
+static int match_read(struct mvcc_plan *p, const struct keyview *v, const struct keystate *s)
 {
-    ensure(!p->is_built);
-    p->is_built = true;
-    buf_deinit(&p->scan_key);
-    if (p->count_only) {
-        plan_totals_set(p);
+    struct wire_kv stored = {.lease = v->lease};
+    if (!key_needs_record(v, s, fields_of(p))) {
+        return match_add(p, v, s, &stored);
+    }
+    struct backend_record record;
+    int err = record_decode(p->store, s, &record, &stored);
+    if (err == 0) {
+        err = match_add(p, v, s, &stored);
+        backend_record_release(&record);
+    }
+    return err;
+}
+
+/* Returns true if later matches are only counted. As in etcd, a sort sees one match more than a
+ * limit that applies first. */
+static bool is_limit_reached(const struct mvcc_plan *p)
+{
+    return p->is_limit_first && p->limit > 0 &&
+           p->matched >= (uint64_t)p->limit + (p->mode == MVCC_PLAN_SORTED);
+}
+
+/* Visits one index entry. ERR_COLD leaves the plan unchanged. */
+static int scan_visit(struct mvcc_plan *p, const struct keyview *v)
+{
+    struct keystate state;
+    if (!keyview_state_at(v, p->rev, &state)) {
         return 0;
     }
-    p->more = p->limit > 0 && p->matched > (uint64_t)p->limit;
-    if (p->mode == MVCC_PLAN_SORTED) {
-        p->needs_sort = p->may_defer_sort && plan_sort_is_large(p);
-        if (p->needs_sort) {
-            return 0;
+    if (!p->count_only && passes_filters(p, &state)) {
+        int err = is_limit_reached(p) ? 0 : match_read(p, v, &state);
+        if (err != 0) {
+            return err;
         }
-        p->needs_values = plan_rows_need_values(p);
-        if (p->needs_values) {
-            return 0;
-        }
-        plan_rows_finish(p);
-    } else {
-        p->item_count = p->more ? (uint64_t)p->limit : p->matched;
+        p->matched++;
+        p->more = p->limit > 0 && p->matched > (uint64_t)p->limit;
     }
-    plan_totals_set(p);
-    return p->body_bytes > LIMIT_RESPONSE_BYTES ? ERR_RPC_RESPONSE_TOO_LARGE : 0;
+    p->count += !p->is_count_known;
+    return 0;
 }
 
-int mvcc_plan_build(struct mvcc_plan *plan, uint64_t keys_max)
+static int scan(struct mvcc_plan *p)
 {
-    return plan_build(plan, &keys_max);
+    struct keyindex_iter it;
+    struct keyview key;
+    bool stops_at_limit = p->is_count_known && p->is_limit_first;
+    keyindex_iter_init(&it, &p->store->index, buf_slice(&p->scan_key), buf_slice(&p->range_end),
+                       p->is_open_end, p->rev);
+    while (!(p->more && stops_at_limit) && keyindex_iter_next_entry(&it, &key)) {
+        int err = step_is_spent(p->store) ? ERR_AGAIN : scan_visit(p, &key);
+        if (err == ERR_COLD) {
+            fetch_add_scan(p->store, &it, fields_of(p));
+        }
+        if (err != 0) {
+            keyview_copy_key(&key, &p->scan_key);
+            return err;
+        }
+        p->store->counts.work += WORK_VISIT;
+    }
+    p->is_scanned = true;
+    return 0;
 }
 
-int plan_build(struct mvcc_plan *plan, uint64_t *keys_left)
+int plan_build(struct mvcc_plan *plan)
 {
-    assert_thread(THREAD_MAIN);
     if (plan->is_built) {
         return 0;
     }
-    struct keyindex_iter it;
-    keyindex_iter_init(&it, &plan->store->index, buf_slice(&plan->scan_key),
-                       buf_slice(&plan->range_end), plan->is_open_end, plan->rev);
-    int err = 0;
-    while (err == 0 && !can_stop_scan(plan)) {
-        if (*keys_left == 0 && keyindex_iter_save(&it, &plan->scan_key)) {
-            return ERR_AGAIN;
-        }
-        *keys_left -= *keys_left > 0;
-        struct keyview key;
-        if (!keyindex_iter_next_entry(&it, &key)) {
-            break;
-        }
-        struct keystate state;
-        if (keyview_state_at(&key, plan->rev, &state)) {
-            err = scan_add(plan, &key, &state);
-        }
-    }
-    err = err != 0 ? err : build_finish(plan);
+    int err = plan->is_scanned ? 0 : scan(plan);
+    err = err == 0 && plan->rows != NULL ? plan_rows_sort(plan) : err;
     if (err != 0) {
+        return err;
+    }
+    plan->is_built = true;
+    plan->item_count = plan->more ? (uint64_t)plan->limit : plan->matched;
+    plan_totals_set(plan);
+    return plan->body_bytes > LIMIT_RESPONSE_BYTES ? ERR_RPC_RESPONSE_TOO_LARGE : 0;
+}
+
+int mvcc_plan_build(struct mvcc_plan *plan, struct mvcc_fetch *fetch, uint64_t work)
+{
+    step_begin(plan->store, fetch, work);
+    int err = step_end(plan->store, plan_build(plan));
+    if (err != 0 && err != ERR_AGAIN && err != ERR_COLD) {
         mvcc_plan_end(plan);
     }
     return err;
-}
-
-int mvcc_plan_begin(struct mvcc_store *s, const struct wire_range_req *req, struct mvcc_plan *plan)
-{
-    int err = plan_begin(s, req, plan);
-    s->counts.ranges += err == 0;
-    return err;
-}
-
-int mvcc_plan_range(struct mvcc_store *s, const struct wire_range_req *req, struct mvcc_plan *plan)
-{
-    int err = plan_begin(s, req, plan);
-    return err != 0 ? err : mvcc_plan_build(plan, UINT64_MAX);
 }
 
 /* ---- reloading items ---- */
@@ -410,62 +417,22 @@ void plan_load(struct mvcc_plan *plan, uint64_t want)
     while (left > 0 && plan->items_len < want) {
         struct keystate state;
         struct keyview key;
-        bool has_key = keyindex_iter_next(&it, &key, &state);
+        bool has_key = keyindex_iter_next_entry(&it, &key);
         ensure(has_key); /* the hold preserves what was counted (P1) */
-        if (!passes_filters(plan, &state)) {
+        plan->store->counts.work += WORK_VISIT;
+        if (!keyview_state_at(&key, plan->rev, &state) || !passes_filters(plan, &state)) {
             continue;
         }
-        struct mvcc_item item = {state.main, (uint32_t)state.sub, state.len};
+        struct mvcc_item item = item_of(&state);
         if (plan->keys_only) {
             struct slice joined_key = keyview_key(&key, &plan->store->key_buf);
-            item.len = (uint32_t)plan_kv_append(&plan->kv_bytes, joined_key, &state, 0);
+            item.len = plan_kv_append(plan, kv_of(joined_key, &state, 0));
         }
         plan_items_add(plan, item);
-        plan->loaded++;
         left--;
     }
     if (left > 0) {
         bool has_more = keyindex_iter_save(&it, &plan->load_key);
         ensure(has_more);
     }
-}
-
-/* ---- prefetch for a range inside a Txn ---- */
-
-int plan_prefetch(struct mvcc_store *s, const struct wire_range_req *req, uint64_t extra,
-                  struct mvcc_values *v)
-{
-    ensure(extra <= INT64_MAX);
-    struct wire_range_req r = *req;
-    bool by_value = r.sort_target == WIRE_SORT_VALUE;
-    /* An earlier operation of the Txn may overwrite the key, and then only the record has its
-     * lease. */
-    bool keeps_lease = s->opts.compat->rules->keys_only_keeps_lease && r.revision > 0;
-    if (r.count_only || (r.keys_only && !by_value && !keeps_lease)) {
-        return 0;
-    }
-    r.keys_only = r.keys_only && by_value;
-    if (r.limit > 0) {
-        r.limit =
-            (uint64_t)r.limit > (uint64_t)INT64_MAX - extra - 1 ? 0 : r.limit + (int64_t)extra;
-    }
-    struct mvcc_plan plan;
-    int err = mvcc_plan_range(s, &r, &plan);
-    if (err == ERR_RPC_RESPONSE_TOO_LARGE || err == ERR_RPC_COMPACTED ||
-        err == ERR_RPC_FUTURE_REV) {
-        return 0; /* the range will not be executed */
-    }
-    if (err != 0) {
-        return err;
-    }
-    if (plan.needs_values) {
-        err = plan_rows_prefetch(&plan, v);
-    }
-    for (uint64_t i = 0; err == 0 && !plan.needs_values && i < plan.item_count; i++) {
-        plan_load(&plan, 1);
-        err = values_prefetch(v, plan.items[plan.item_at].main, plan.items[plan.item_at].sub);
-        plan.item_at++;
-    }
-    mvcc_plan_end(&plan);
-    return err;
 }

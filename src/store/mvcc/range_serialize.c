@@ -17,7 +17,7 @@
 #include "base/limits.h"
 #include "mvcc/internal.h"
 
-enum { TAG_KVS = 0x12, TAG_MORE = 0x18, TAG_COUNT = 0x20 };
+enum { TAG_KVS = 0x12, TAG_PREV_KVS = 0x1a, TAG_MORE = 0x18, TAG_COUNT = 0x20 };
 enum { ITEM_HEADER_MAX = 1 + VARINT_BYTES_MAX, ITEMS_MIN = 16, FRAGMENT_ITEMS_MAX = 65536 };
 /* the hardware prefetcher handles the rest of a longer value */
 enum { PREFETCH_ITEMS = 2, PREFETCH_BYTES = 1088 };
@@ -29,32 +29,26 @@ void plan_items_add(struct mvcc_plan *plan, struct mvcc_item item)
     ensure(plan->items != &plan->inline_item);
     ARRAY_RESERVE(plan->items, plan->items_len, plan->items_cap, ITEMS_MIN);
     plan->items[plan->items_len++] = item;
+    plan->loaded++;
 }
 
-static struct wire_kv key_kv(struct slice key, const struct keystate *s, int64_t lease)
+int plan_items_charge(struct mvcc_plan *plan)
 {
-    return (struct wire_kv){key, s->create_rev, s->main, s->version, SLICE_NULL, lease};
+    uint64_t bytes = plan->items_len * sizeof(*plan->items) + plan->kv_bytes.len;
+    return memory_charge(plan->store, &plan->charged_bytes, bytes);
 }
 
-size_t plan_kv_size(struct slice key, const struct keystate *state)
+uint32_t plan_kv_append(struct mvcc_plan *plan, struct wire_kv kv)
 {
-    struct wire_kv kv = key_kv(key, state, 0);
-    return wire_kv_size(&kv);
-}
-
-size_t plan_kv_append(struct buf *out, struct slice key, const struct keystate *state,
-                      int64_t lease)
-{
-    struct wire_kv kv = key_kv(key, state, lease);
     size_t len = wire_kv_size(&kv);
-    ensure(len <= UINT32_MAX);
-    wire_kv_encode(&kv, buf_extend(out, len));
-    return len;
+    wire_kv_encode(&kv, buf_extend(&plan->kv_bytes, len));
+    return (uint32_t)len;
 }
 
-static size_t item_header(const struct mvcc_item *item, uint8_t out[ITEM_HEADER_MAX])
+static size_t item_header(const struct mvcc_plan *p, const struct mvcc_item *item,
+                          uint8_t out[ITEM_HEADER_MAX])
 {
-    out[0] = TAG_KVS;
+    out[0] = p->is_prev_kvs ? TAG_PREV_KVS : TAG_KVS;
     return 1 + varint_put(out + 1, item->len);
 }
 
@@ -98,20 +92,20 @@ static void sink_put(struct mvcc_sink *sink, const uint8_t *src, size_t len, siz
 /* Returns the bytes of the current item; release *out_ref afterwards. `cached` is the record from
  * lookup_batch, or NULL. */
 static int item_bytes(const struct mvcc_plan *p, const struct mvcc_item *item,
-                      struct backend_record *cached, struct value_ref *out_ref)
+                      struct backend_record *cached, struct backend_record *out_ref)
 {
     int err = 0;
     ensure(!p->keys_only || p->kv_at + item->len <= p->kv_bytes.len);
     if (p->keys_only) {
-        *out_ref = (struct value_ref){.bytes = {p->kv_bytes.data + p->kv_at, item->len}};
+        *out_ref = (struct backend_record){.value = {p->kv_bytes.data + p->kv_at, item->len}};
     } else if (cached != NULL && cached->value.data != NULL) {
-        *out_ref = (struct value_ref){.bytes = cached->value, .record = *cached};
+        *out_ref = *cached;
         *cached = (struct backend_record){0};
     } else {
-        err = value_get(p->store, p->values, item->main, item->sub, out_ref);
+        err = record_get(p->store, *item, out_ref);
     }
-    if (err == 0 && out_ref->bytes.len != item->len) {
-        value_release(out_ref);
+    if (err == 0 && out_ref->value.len != item->len) {
+        backend_record_release(out_ref);
         err = ERR_CORRUPT;
     }
     return err;
@@ -133,8 +127,8 @@ static int item_send(struct mvcc_plan *p, struct mvcc_sink *sink, struct backend
     ensure(p->item_at < p->items_len);
     const struct mvcc_item *item = &p->items[p->item_at];
     uint8_t header[ITEM_HEADER_MAX];
-    size_t header_len = item_header(item, header);
-    struct value_ref ref;
+    size_t header_len = item_header(p, item, header);
+    struct backend_record ref;
     int err = item_bytes(p, item, cached, &ref);
     if (err != 0) {
         return err;
@@ -144,10 +138,10 @@ static int item_send(struct mvcc_plan *p, struct mvcc_sink *sink, struct backend
     }
     if (p->item_offset >= header_len) {
         size_t at = p->item_offset - header_len;
-        sink_put(sink, ref.bytes.data, item->len, &at);
+        sink_put(sink, ref.value.data, item->len, &at);
         p->item_offset = header_len + at;
     }
-    value_release(&ref);
+    backend_record_release(&ref);
     if (p->item_offset < header_len + item->len) {
         return ERR_AGAIN;
     }
@@ -170,7 +164,7 @@ static size_t lookup_batch(const struct mvcc_plan *p, size_t capacity, struct ba
 {
     struct backend_rev revs[BOLT_MULTI_GET_MAX];
     size_t count = 0, bytes = 0;
-    if (p->items_len - p->item_at < 2 || p->keys_only || p->values != NULL) {
+    if (p->items_len - p->item_at < 2 || p->keys_only) {
         return 0;
     }
     for (size_t i = p->item_at; i < p->items_len && count < BOLT_MULTI_GET_MAX && bytes < capacity;
@@ -211,7 +205,6 @@ static int items_send(struct mvcc_plan *p, struct mvcc_sink *sink)
 int mvcc_plan_next(struct mvcc_plan *plan, struct mvcc_sink *sink)
 {
     ensure(plan->is_built);
-    ensure(!plan->needs_values);
     while (has_item(plan)) {
         int err = items_send(plan, sink);
         if (err != 0) {
@@ -258,26 +251,25 @@ static void gap_add(struct mvcc_fragment *s, const struct mvcc_item *item)
 static bool is_left_to_worker(const struct mvcc_plan *p, const struct mvcc_fragment *s,
                               const struct mvcc_item *item)
 {
-    return s->gaps_len > 0 && p->values == NULL &&
-           item->main < backend_buffer_first_rev(p->store->opts.backend);
+    return s->gaps_len > 0 && item->main < backend_buffer_first_rev(p->store->opts.backend);
 }
 
 static int fragment_add_item(struct mvcc_plan *p, struct mvcc_fragment *s)
 {
     const struct mvcc_item *item = &p->items[p->item_at];
     uint8_t header[ITEM_HEADER_MAX];
-    struct value_ref ref;
+    struct backend_record ref;
     int err = is_left_to_worker(p, s, item) ? ERR_COLD : item_bytes(p, item, NULL, &ref);
     ensure(p->item_at < p->items_len);
     if (err != 0 && err != ERR_COLD) {
         return err;
     }
-    buf_append(&s->bytes, header, item_header(item, header));
+    buf_append(&s->bytes, header, item_header(p, item, header));
     if (err == ERR_COLD) {
         gap_add(s, item);
     } else {
-        buf_append_slice(&s->bytes, ref.bytes);
-        value_release(&ref);
+        buf_append_slice(&s->bytes, ref.value);
+        backend_record_release(&ref);
     }
     item_done(p);
     return 0;
@@ -286,7 +278,6 @@ static int fragment_add_item(struct mvcc_plan *p, struct mvcc_fragment *s)
 int mvcc_plan_fragment(struct mvcc_plan *plan, size_t bytes_max, struct mvcc_fragment **out)
 {
     ensure(plan->is_built);
-    ensure(!plan->needs_values);
     if (!has_item(plan)) {
         return ERR_END;
     }
@@ -368,7 +359,6 @@ static uint64_t stream_limit_next(uint64_t limit, uint64_t chunk_bytes, uint64_t
 void mvcc_plan_chunk(struct mvcc_plan *plan, uint64_t max_request_bytes, struct mvcc_chunk *out)
 {
     ensure(plan->is_built);
-    ensure(!plan->needs_values);
     ensure(plan->item_offset == 0);
     uint64_t left = plan->item_count - plan->emitted;
     uint64_t count = left < plan->stream_limit ? left : plan->stream_limit;

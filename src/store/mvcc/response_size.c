@@ -2,22 +2,65 @@
  *
  * Estimates the response size of a write and the cost of a Txn, from the index alone.
  *
- * Every member applies a Txn as a whole and does nothing else meanwhile. An oversized response is
- * detected only after the write has taken effect. The proposer therefore checks both in advance.
+ * Later writes wait on every member while a Txn is applied. Its changes stay in memory until they
+ * are committed together, and an oversized response is detected only after they have taken effect.
+ * The proposer therefore checks all three in advance.
  *
  * The *_response_bytes functions are lower bounds: they prove that a response cannot be sent. A
- * range with a limit or filter counts as 0, and so does everything after a delete. mvcc_txn_cost
+ * range with a limit or filter counts as 0, and so does everything after a delete or a nested Txn. mvcc_txn_cost
  * errs on the high side, because it protects the cluster from a client. All results depend on
  * stored data, so the client must be authorized first.
  */
 #include "base/bytes.h"
+#include "base/err.h"
 #include "base/limits.h"
 #include "mvcc/internal.h"
 #include "mvcc/txn.h"
 
+enum {
+    /* A change is in the write buffer, in its commit's pages, and partly in the index. */
+    WRITE_COPIES = 3,
+    WRITE_MEMORY_FACTOR = 2, /* of request_memory_max; only one write runs at a time */
+};
+
+int mvcc_check_memory(const struct mvcc_store *s, uint64_t response_bytes, uint64_t write_bytes)
+{
+    if (response_bytes > LIMIT_RESPONSE_BYTES) {
+        return ERR_RPC_RESPONSE_TOO_LARGE;
+    }
+    if (response_bytes * RESPONSE_COPIES > s->opts.request_memory_max) {
+        return ERR_RPC_RESPONSE_NEEDS_MEMORY;
+    }
+    return write_bytes / WRITE_MEMORY_FACTOR > s->opts.request_memory_max
+               ? ERR_RPC_WRITE_NEEDS_MEMORY
+               : 0;
+}
+
+uint64_t mvcc_tombstone_bytes(const struct mvcc_store *s, const struct wire_delete_req *req)
+{
+    /* The index totals whole records. A key is no longer than its record, and rarely longer than
+     * KEY_BYTES. */
+    enum { KEY_BYTES = 96, OVERHEAD_BYTES = 40 };
+    struct keyrange range = keyrange_make(req->key, req->range_end);
+    struct keysum sum = write_range_sum(s, &range);
+    uint64_t keys = sum.count * KEY_BYTES;
+    return (sum.bytes < keys ? sum.bytes : keys) + sum.count * OVERHEAD_BYTES;
+}
+
+uint64_t mvcc_delete_write_bytes(const struct mvcc_store *s, const struct wire_delete_req *req)
+{
+    return WRITE_COPIES * mvcc_tombstone_bytes(s, req);
+}
+
+static uint64_t old_record_bytes(const struct mvcc_store *s, const struct wire_put_req *req)
+{
+    struct keyrange r = keyrange_make(req->key, SLICE_NULL);
+    return write_range_sum(s, &r).bytes;
+}
+
 uint64_t mvcc_put_response_bytes(const struct mvcc_store *s, const struct wire_put_req *req)
 {
-    return write_put_body_size(s, req);
+    return req->prev_kv ? old_record_bytes(s, req) : 0;
 }
 
 uint64_t mvcc_delete_response_bytes(const struct mvcc_store *s, const struct wire_delete_req *req)
@@ -42,12 +85,12 @@ static uint64_t ops_bytes(struct mvcc_store *s, const struct wire_op *ops, size_
                           uint64_t *budget)
 {
     uint64_t sum = 0;
-    for (size_t i = 0; i < count && (i == 0 || ops[i - 1].kind != WIRE_OP_DELETE); i++) {
+    for (size_t i = 0; i < count; i++) {
         switch (ops[i].kind) {
         case WIRE_OP_RANGE: sum += range_bytes(s, &ops[i].range); break;
         case WIRE_OP_PUT: sum += mvcc_put_response_bytes(s, &ops[i].put); break;
-        case WIRE_OP_DELETE: sum += mvcc_delete_response_bytes(s, &ops[i].del); break;
-        case WIRE_OP_TXN: sum += txn_bytes(s, ops[i].txn, budget); break;
+        case WIRE_OP_DELETE: return sum + mvcc_delete_response_bytes(s, &ops[i].del);
+        case WIRE_OP_TXN: return sum + txn_bytes(s, ops[i].txn, budget);
         case WIRE_OP_NONE: break;
         }
     }
@@ -72,21 +115,21 @@ uint64_t mvcc_txn_response_bytes(struct mvcc_store *s, const struct wire_txn_req
 
 /* ---- Txn cost ---- */
 
-/* Work per key, in visits of an index entry. Compares run twice: to prefetch and to apply. */
 enum {
-    WORK_VISIT = 1,
-    WORK_COMPARE = 2,
-    WORK_VALUE = 16, /* fetching and decoding a record, or sorting a row */
-    BYTES_PER_WORK = 512,
-    KEY_ONLY_BYTES = 256, /* assumed size of a result without its value */
+    WORK_COMPARE = 2 * WORK_VISIT, /* a visit that tests the key */
+    KEY_ONLY_BYTES = 256,          /* assumed size of a result without its value */
 };
+
+static const struct wire_delete_req DELETE_ALL = {.key = {(const uint8_t *)"", 1},
+                                                  .range_end = {(const uint8_t *)"", 1}};
 
 #define ESTIMATE_SPAN_MAX (UINT64_C(2) * LIMIT_TXN_KEYS) /* over all ranges of one request */
 
 struct estimate {
     const struct mvcc_store *store;
     bool has_unreadable;
-    uint64_t spanned; /* index entries counted so far, in both branches */
+    uint64_t delete_bytes; /* memory for tombstones, in both branches */
+    uint64_t spanned;      /* index entries counted so far, in both branches */
 };
 
 struct extent {
@@ -112,7 +155,7 @@ static uint64_t compare_work(struct estimate *e, const struct wire_compare *c)
     struct extent x = extent_of(e, c->key, c->range_end);
     uint64_t work = WORK_COMPARE * (1 + x.live.count + x.deleted);
     if (c->target == WIRE_COMPARE_VALUE) {
-        work += WORK_VALUE * x.live.count + x.live.bytes / BYTES_PER_WORK;
+        work += WORK_RECORD * x.live.count + x.live.bytes / WORK_COPY_BYTES;
     }
     return work;
 }
@@ -133,23 +176,32 @@ static struct mvcc_txn_cost range_cost(struct estimate *e, const struct wire_ran
     uint64_t mean = x.live.count == 0 ? 0 : x.live.bytes / x.live.count;
     struct mvcc_txn_cost cost = {
         .work =
-            WORK_COMPARE * (1 + visited + x.deleted) + WORK_VALUE * (is_sorted ? keys : results),
+            WORK_COMPARE * (1 + visited + x.deleted) + WORK_RECORD * (is_sorted ? keys : results),
         .response_bytes =
             results * (req->keys_only && mean > KEY_ONLY_BYTES ? KEY_ONLY_BYTES : mean),
     };
     if (req->sort_target == WIRE_SORT_VALUE) {
-        cost.work += x.live.bytes / BYTES_PER_WORK;
+        cost.work += x.live.bytes / WORK_COPY_BYTES;
     }
     return cost;
+}
+
+static struct mvcc_txn_cost put_cost(struct estimate *e, const struct wire_put_req *req)
+{
+    uint64_t copied = req->ignore_value ? old_record_bytes(e->store, req) : 0;
+    return (struct mvcc_txn_cost){WORK_RECORD, mvcc_put_response_bytes(e->store, req),
+                                  WRITE_COPIES * copied};
 }
 
 static struct mvcc_txn_cost delete_cost(struct estimate *e, const struct wire_delete_req *req)
 {
     if (e->has_unreadable && !req->prev_kv) {
         uint64_t keys = req->range_end.len == 0 ? 0 : e->store->index.tree.key_count;
+        e->delete_bytes += keys > 0 ? mvcc_delete_write_bytes(e->store, &DELETE_ALL) : 0;
         return (struct mvcc_txn_cost){.work = WORK_VISIT * (1 + keys)};
     }
     struct extent x = extent_of(e, req->key, req->range_end);
+    e->delete_bytes += mvcc_delete_write_bytes(e->store, req);
     return (struct mvcc_txn_cost){.work = WORK_VISIT * (1 + x.live.count + x.deleted),
                                   .response_bytes = req->prev_kv ? x.live.bytes : 0};
 }
@@ -160,23 +212,23 @@ static struct mvcc_txn_cost op_cost(struct estimate *e, const struct wire_op *op
 {
     switch (op->kind) {
     case WIRE_OP_RANGE: return range_cost(e, &op->range);
-    case WIRE_OP_PUT:
-        return (struct mvcc_txn_cost){WORK_VALUE, mvcc_put_response_bytes(e->store, &op->put)};
+    case WIRE_OP_PUT: return put_cost(e, &op->put);
     case WIRE_OP_DELETE: return delete_cost(e, &op->del);
     case WIRE_OP_TXN: return txn_cost(e, op->txn);
     case WIRE_OP_NONE: break;
     }
-    return (struct mvcc_txn_cost){0, 0};
+    return (struct mvcc_txn_cost){0};
 }
 
 static struct mvcc_txn_cost ops_cost(struct estimate *e, const struct wire_op *ops, size_t count)
 {
-    struct mvcc_txn_cost sum = {0, 0};
+    struct mvcc_txn_cost sum = {0};
     for (size_t i = 0; i < count; i++) {
         struct mvcc_txn_cost one = op_cost(e, &ops[i]);
         /* Each level of nesting copies the response once more. */
-        sum.work += one.work + one.response_bytes / BYTES_PER_WORK;
+        sum.work += one.work + one.response_bytes / WORK_COPY_BYTES;
         sum.response_bytes += one.response_bytes;
+        sum.write_bytes += one.write_bytes;
     }
     return sum;
 }
@@ -192,6 +244,7 @@ static struct mvcc_txn_cost txn_cost(struct estimate *e, const struct wire_txn_r
     return (struct mvcc_txn_cost){
         .work = compares + u64_max(success.work, failure.work),
         .response_bytes = u64_max(success.response_bytes, failure.response_bytes),
+        .write_bytes = u64_max(success.write_bytes, failure.write_bytes),
     };
 }
 
@@ -200,6 +253,7 @@ struct mvcc_txn_cost mvcc_txn_cost(const struct mvcc_store *s, const struct wire
 {
     struct estimate e = {.store = s, .has_unreadable = has_unreadable};
     struct mvcc_txn_cost cost = txn_cost(&e, req);
+    cost.write_bytes += u64_min(e.delete_bytes, mvcc_delete_write_bytes(s, &DELETE_ALL));
     cost.work = e.spanned > ESTIMATE_SPAN_MAX ? UINT64_MAX : cost.work;
     return cost;
 }

@@ -10,6 +10,7 @@
 #include "base/err.h"
 #include "base/thread_role.h"
 #include "lease/lessor.h"
+#include "mvcc/txn.h"
 #include "schema/compat_version.h"
 
 struct mvcc_store *mvcc_create(const struct mvcc_options *opts)
@@ -20,7 +21,10 @@ struct mvcc_store *mvcc_create(const struct mvcc_options *opts)
         s->opts.compat = compat_fixed(COMPAT_LATEST);
     }
     s->opts.refill_items = opts->refill_items == 0 ? MVCC_REFILL_ITEMS : opts->refill_items;
-    s->opts.write_keys = opts->write_keys == 0 ? MVCC_WRITE_KEYS : opts->write_keys;
+    s->opts.write_keys = opts->write_keys == 0 ? MVCC_STEP_WORK / WORK_CHANGE : opts->write_keys;
+    s->opts.request_memory_max =
+        opts->request_memory_max == 0 ? UINT64_MAX : opts->request_memory_max;
+    s->steps.txn = txn_create(s, true);
     s->current_rev = 1;
     s->compact_rev = -1;
     s->scheduled_rev = -1;
@@ -37,11 +41,13 @@ void mvcc_destroy(struct mvcc_store *s)
         return;
     }
     ensure(list_is_empty(&s->holds));
-    ensure(s->txn_main == 0);
     ensure(s->unattached_hashes == 0);
     keyindex_deinit(&s->index);
     compact_deinit(s);
-    buf_deinit(&s->txn_path);
+    mvcc_txn_destroy(s->steps.txn);
+    ensure(s->charged_bytes == 0);
+    mvcc_fetch_clear(&s->steps.fetch);
+    map_deinit(&s->steps.last_events);
     buf_deinit(&s->steps.key);
     buf_deinit(&s->key_buf);
     mem_free(s);
@@ -73,7 +79,7 @@ const struct mvcc_counts *mvcc_counts(const struct mvcc_store *s)
 void mvcc_hold_add(struct mvcc_store *s, struct mvcc_hold *hold, int64_t rev)
 {
     assert_thread(THREAD_MAIN);
-    ensure(rev <= store_read_rev(s));
+    ensure(rev <= s->current_rev);
     hold->rev = rev;
     list_push_back(&s->holds, &hold->node);
 }

@@ -1,24 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Execution of a Txn and encoding of its response.
+ * Executes a Txn in steps and encodes its response. A DeleteRange runs as a single operation.
  *
- * 1. Evaluate the compares of the Txn and of each nested Txn on the chosen path, against the state
- *    before the Txn. The results form the *path*, one byte per Txn in traversal order.
+ * 1. Evaluate the compares of the Txn and of each nested Txn in a chosen branch, against the state
+ *    before the Txn. The chosen branches, in traversal order, are the *path*.
  * 2. Precheck the path against the same state. An error ends the Txn here.
  * 3. Execute the operations in order. Each knows its response length in advance, so the response is
  *    written once. Only a nested Txn's response is shifted to insert its length.
  *
- * The prefetch runs step 1, where a compare is UNKNOWN if its value is not cached, and then
- * collects the values that step 3 reads.
+ * Phases 1 and 3 can pause at any key, so their position is in struct mvcc_txn and not on the stack.
  *
- * Invariant I1: after a successful prefetch, execution needs no uncached value.
+ * Invariant I1: the changes do not depend on whether a response is built, or on where steps end.
  * Recursion is bounded by WIRE_TXN_DEPTH_MAX.
  */
 #include "mvcc/txn.h"
 
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/err.h"
-#include "base/thread_role.h"
 #include "base/limits.h"
 #include "mvcc/internal.h"
 #include "schema/compat_version.h"
@@ -28,326 +27,144 @@ enum {
     TAG_HEADER_REVISION = 0x18,
     FIELD_SUCCEEDED = 2,
     FIELD_RESPONSES = 3,
+    FIELD_DELETED = 2,
     OP_PREFIX_MAX = 2 * (1 + VARINT_BYTES_MAX),
+    /* copied into the response between two checks of the work budget */
+    COPY_ITEMS = 64,
+    COPY_BYTES = 256 << 10,
 };
 
-enum verdict { VERDICT_FALSE, VERDICT_TRUE, VERDICT_UNKNOWN };
-
-struct txn_run {
-    struct mvcc_store *store;
-    struct mvcc_values *values;
-    struct buf *body; /* NULL if no client is waiting or the response is too large */
-    bool is_prefetch;
-    bool has_waiter;
-    bool is_too_large;
-    size_t path_at;
-    uint64_t changes; /* prefetch: keys that earlier operations may change */
-};
-
-/* ---- compares ---- */
-
-static enum verdict verdict_of(bool yes)
-{
-    return yes ? VERDICT_TRUE : VERDICT_FALSE;
-}
-
-static bool result_holds(int32_t result, int c)
-{
-    switch (result) {
-    case WIRE_EQUAL: return c == 0;
-    case WIRE_GREATER: return c > 0;
-    case WIRE_LESS: return c < 0;
-    case WIRE_NOT_EQUAL: return c != 0;
-    default: return true;
-    }
-}
-
-enum { OPERAND_VERSION = 4, OPERAND_CREATE, OPERAND_MOD, OPERAND_VALUE, OPERAND_LEASE };
-
-static bool number_holds(const struct wire_compare *c, uint32_t operand, int64_t actual)
-{
-    int64_t operand_value = c->operand_field == operand ? c->number : 0;
-    return result_holds(c->result, actual < operand_value ? -1 : (actual > operand_value ? 1 : 0));
-}
-
-bool txn_index_holds(const struct wire_compare *c, int64_t lease, const struct keystate *s)
-{
-    switch (c->target) {
-    case WIRE_COMPARE_VERSION: return number_holds(c, OPERAND_VERSION, s != NULL ? s->version : 0);
-    case WIRE_COMPARE_CREATE: return number_holds(c, OPERAND_CREATE, s != NULL ? s->create_rev : 0);
-    case WIRE_COMPARE_MOD: return number_holds(c, OPERAND_MOD, s != NULL ? s->main : 0);
-    case WIRE_COMPARE_LEASE: return number_holds(c, OPERAND_LEASE, s != NULL ? lease : 0);
-    default: return result_holds(c->result, 0);
-    }
-}
-
-bool txn_missing_holds(const struct wire_compare *c)
-{
-    return c->target != WIRE_COMPARE_VALUE && txn_index_holds(c, 0, NULL);
-}
-
-bool txn_value_holds(const struct wire_compare *c, struct slice value)
-{
-    struct slice operand_value = c->operand_field == OPERAND_VALUE ? c->value : SLICE_NULL;
-    return result_holds(c->result, slice_compare(value, operand_value));
-}
-
-static int value_holds(struct txn_run *r, const struct wire_compare *c, const struct keystate *s,
-                       enum verdict *out)
-{
-    ensure(s != NULL);
-    ensure(c->target == WIRE_COMPARE_VALUE);
-    int err = r->is_prefetch ? values_prefetch(r->values, s->main, s->sub) : 0;
-    struct value_ref ref;
-    err = err != 0 ? err : value_get(r->store, r->values, s->main, s->sub, &ref);
-    if (err == ERR_COLD && r->is_prefetch) {
-        *out = VERDICT_UNKNOWN;
-        return 0;
-    }
-    if (err != 0) {
-        return err;
-    }
-    struct wire_kv kv;
-    if (wire_kv_decode(ref.bytes, &kv) != 0) {
-        err = ERR_CORRUPT;
-    } else {
-        *out = verdict_of(txn_value_holds(c, kv.value));
-    }
-    value_release(&ref);
-    return err;
-}
-
-static int key_holds(struct txn_run *r, const struct wire_compare *c, const struct keyview *key,
-                     const struct keystate *s, enum verdict *out)
-{
-    if (c->target != WIRE_COMPARE_VALUE) {
-        *out = verdict_of(txn_index_holds(c, key->lease, s));
-        return 0;
-    }
-    return value_holds(r, c, s, out);
-}
-
-static int compare_single(struct txn_run *r, const struct wire_compare *c, enum verdict *out)
-{
-    struct keyindex_pos pos;
-    struct keystate s;
-    keyindex_find(&r->store->index, c->key, &pos);
-    if (!pos.is_found || !keyview_state_at(&pos.view, KEYINDEX_NEWEST, &s)) {
-        *out = verdict_of(txn_missing_holds(c));
-        return 0;
-    }
-    return key_holds(r, c, &pos.view, &s, out);
-}
-
-static int compare_one(struct txn_run *r, const struct wire_compare *c, enum verdict *out)
-{
-    struct keyrange range = keyrange_make(c->key, c->range_end);
-    r->store->counts.ranges += !r->is_prefetch; /* etcd implements a compare as a range */
-    if (range.is_single) {
-        return compare_single(r, c, out);
-    }
-    struct keyindex_iter it;
-    keyindex_iter_init(&it, &r->store->index, range.key, range.end, range.is_open_end,
-                       KEYINDEX_NEWEST);
-    struct keystate s;
-    struct keyview key;
-    bool has_key = keyindex_iter_next(&it, &key, &s);
-    if (!has_key) {
-        *out = verdict_of(txn_missing_holds(c));
-        return 0;
-    }
-    enum verdict all = VERDICT_TRUE;
-    for (; has_key && all != VERDICT_FALSE; has_key = keyindex_iter_next(&it, &key, &s)) {
-        enum verdict one;
-        int err = key_holds(r, c, &key, &s, &one);
-        if (err != 0) {
-            return err;
-        }
-        all = one == VERDICT_TRUE ? all : one;
-    }
-    *out = all;
-    return 0;
-}
-
-static int compares_hold(struct txn_run *r, const struct wire_txn_req *req, enum verdict *out)
-{
-    enum verdict all = VERDICT_TRUE;
-    for (size_t i = 0; i < req->compare_count && all != VERDICT_FALSE; i++) {
-        enum verdict one;
-        int err = compare_one(r, &req->compares[i], &one);
-        if (err != 0) {
-            return err;
-        }
-        all = one == VERDICT_TRUE ? all : one;
-    }
-    *out = all;
-    return 0;
-}
-
-enum txn_branch txn_branch(struct mvcc_store *s, const struct wire_txn_req *req, uint64_t *budget)
-{
-    struct txn_run r = {.store = s, .is_prefetch = true};
-    for (size_t i = 0; i < req->compare_count; i++) {
-        enum verdict one = VERDICT_UNKNOWN;
-        struct keyrange range = keyrange_make(req->compares[i].key, req->compares[i].range_end);
-        if (req->compares[i].target == WIRE_COMPARE_VALUE || *budget == 0) {
-            return TXN_EITHER;
-        }
-        uint64_t keys = 1 + (range.is_single ? 0 : keyindex_span(&s->index, &range, *budget));
-        if (keys > *budget) {
-            *budget = 0;
-            return TXN_EITHER;
-        }
-        *budget -= keys;
-        if (compare_one(&r, &req->compares[i], &one) != 0 || one != VERDICT_TRUE) {
-            return one == VERDICT_FALSE ? TXN_FAILURE : TXN_EITHER;
-        }
-    }
-    return TXN_SUCCESS;
-}
-
-struct ops {
+/* The chosen branch of the Txn or of a nested Txn. */
+struct branch {
     const struct wire_op *ops;
-    size_t count;
+    size_t op_count;
+    size_t op_at;
+    size_t parent;  /* index in the path */
+    size_t body_at; /* offset of its TxnResponse */
+    bool has_succeeded;
 };
 
-static struct ops ops_of(const struct wire_txn_req *req, bool succeeded)
+struct mvcc_txn {
+    struct mvcc_store *store;
+    bool is_write;               /* it is applied from the log */
+    struct read_snapshot before; /* the state that it began with */
+    struct mvcc_hold hold;       /* reads only; no compaction can start during a write */
+
+    struct branch *path; /* empty for a DeleteRange */
+    size_t path_len;
+    size_t path_cap;
+    size_t path_at;                       /* the current branch */
+    size_t path_next;                     /* the branch of the next nested Txn, in phases 2 and 3 */
+    const struct wire_txn_req *undecided; /* its compares are next; NULL after phase 1 */
+    struct compare_cursor compare;
+
+    /* The current operation. */
+    bool has_op_begun;     /* the start of its response is written, and its deletes are counted */
+    struct mvcc_plan plan; /* its kvs or prev_kvs; `store` is NULL unless the plan is open */
+    size_t op_end;         /* length of the body when its response is complete */
+    uint64_t deletes_left;
+
+    struct buf *body; /* NULL if no client is waiting, or after response_err */
+    int response_err;
+    uint64_t charged_bytes;
+};
+
+/* ---- phase 1: the path ---- */
+
+static void path_push(struct mvcc_txn *t, const struct wire_txn_req *req, bool has_succeeded)
 {
-    return succeeded ? (struct ops){req->success, req->success_count}
-                     : (struct ops){req->failure, req->failure_count};
+    ARRAY_RESERVE(t->path, t->path_len, t->path_cap, 1);
+    t->path[t->path_len] =
+        (struct branch){.ops = has_succeeded ? req->success : req->failure,
+                        .op_count = has_succeeded ? req->success_count : req->failure_count,
+                        .parent = t->path_at,
+                        .has_succeeded = has_succeeded};
+    t->path_at = t->path_len++;
 }
 
-/* Appends the branch taken by `req`, and by each Txn nested in that branch, to the path. */
-static int path_find(struct txn_run *r, const struct wire_txn_req *req)
+/* Returns the next nested Txn on the path, or NULL. Rewinds the branches that it leaves. */
+static const struct wire_txn_req *path_next_nested(struct mvcc_txn *t)
 {
-    enum verdict a;
-    ensure(r->store->txn_path.len <= WIRE_TXN_ARENA_MAX);
-    int err = compares_hold(r, req, &a);
-    if (err != 0 || a == VERDICT_UNKNOWN) {
-        return err;
-    }
-    buf_append_byte(&r->store->txn_path, a == VERDICT_TRUE ? 1 : 0);
-    struct ops ops = ops_of(req, a == VERDICT_TRUE);
-    for (size_t i = 0; err == 0 && i < ops.count; i++) {
-        if (ops.ops[i].kind == WIRE_OP_TXN) {
-            err = path_find(r, ops.ops[i].txn);
+    for (;;) {
+        struct branch *b = &t->path[t->path_at];
+        while (b->op_at < b->op_count) {
+            const struct wire_op *op = &b->ops[b->op_at++];
+            if (op->kind == WIRE_OP_TXN) {
+                return op->txn;
+            }
         }
+        b->op_at = 0;
+        if (t->path_at == 0) {
+            return NULL;
+        }
+        t->path_at = b->parent;
     }
-    return err;
 }
 
-static bool path_next(struct txn_run *r)
+static int path_find(struct mvcc_txn *t)
 {
-    ensure(r->path_at < r->store->txn_path.len);
-    return r->store->txn_path.data[r->path_at++] != 0;
+    for (; t->undecided != NULL; t->undecided = path_next_nested(t)) {
+        bool holds;
+        int err = txn_compares_hold(t->store, t->undecided, t->before.rev, &t->compare, &holds);
+        if (err != 0) {
+            return err;
+        }
+        path_push(t, t->undecided, holds);
+    }
+    return 0;
 }
 
-/* ---- precheck ---- */
+/* ---- phase 2: the precheck ---- */
 
-int txn_range_check(const struct read_snapshot *now, const struct wire_range_req *req)
+static int range_check(const struct read_snapshot *now, const struct wire_range_req *req)
 {
-    ensure(now->compact_rev <= now->rev);
-    if (req->revision == 0) {
-        return 0;
-    }
     if (req->revision > now->rev) {
         return ERR_RPC_FUTURE_REV;
     }
-    return req->revision < now->compact_rev ? ERR_RPC_COMPACTED : 0;
+    return req->revision != 0 && req->revision < now->compact_rev ? ERR_RPC_COMPACTED : 0;
 }
 
-enum check { CHECK_PUTS = 1, CHECK_RANGES = 2 };
-
-static int ops_check(struct txn_run *r, const struct wire_txn_req *req, unsigned checks)
+static int branch_check(struct mvcc_txn *t, size_t at, bool checks_ranges)
 {
-    struct ops ops = ops_of(req, path_next(r));
-    const struct read_snapshot now = {r->store->current_rev, r->store->compact_rev};
+    ensure(at < t->path_len);
+    const struct branch *b = &t->path[at];
     int err = 0;
-    for (size_t i = 0; err == 0 && i < ops.count; i++) {
-        const struct wire_op *op = &ops.ops[i];
+    t->path_next = at + 1;
+    for (size_t i = 0; err == 0 && i < b->op_count; i++) {
+        const struct wire_op *op = &b->ops[i];
         if (op->kind == WIRE_OP_TXN) {
-            err = ops_check(r, op->txn, checks);
-        } else if (op->kind == WIRE_OP_RANGE && (checks & CHECK_RANGES) != 0) {
-            err = txn_range_check(&now, &op->range);
-        } else if (op->kind == WIRE_OP_PUT && (checks & CHECK_PUTS) != 0) {
-            err = write_txn_put_check(r->store, &op->put);
+            err = branch_check(t, t->path_next, checks_ranges);
+        } else if (op->kind == WIRE_OP_RANGE && checks_ranges) {
+            err = range_check(&t->before, &op->range);
+        } else if (op->kind == WIRE_OP_PUT) {
+            err = write_txn_put_check(t->store, &op->put);
         }
     }
     return err;
 }
 
-/* Prechecks the whole path and rewinds it. */
-static int path_check(struct txn_run *r, const struct wire_txn_req *req)
+static int path_check(struct mvcc_txn *t)
 {
-    int err = 0;
-    ensure(r->path_at == 0);
-    r->path_at = 0;
-    if (r->store->opts.compat->rules->txn_puts_first) {
-        err = ops_check(r, req, CHECK_PUTS);
-        r->path_at = 0;
-    }
-    err = err != 0 ? err : ops_check(r, req, CHECK_PUTS | CHECK_RANGES);
-    r->path_at = 0;
-    return err;
-}
-
-/* ---- prefetch ---- */
-
-static int path_prefetch(struct txn_run *r, const struct wire_txn_req *req);
-
-static int op_prefetch(struct txn_run *r, const struct wire_op *op)
-{
-    int err = 0;
-    ensure(r->is_prefetch);
-    switch (op->kind) {
-    case WIRE_OP_RANGE:
-        return r->has_waiter ? plan_prefetch(r->store, &op->range, r->changes, r->values) : 0;
-    case WIRE_OP_PUT:
-        err = write_put_prefetch(r->store, &op->put, r->has_waiter, r->values);
-        r->changes++;
-        return err;
-    case WIRE_OP_DELETE: {
-        struct keyrange range = keyrange_make(op->del.key, op->del.range_end);
-        err = write_delete_prefetch(r->store, &op->del, r->has_waiter, r->values);
-        r->changes += write_range_sum(r->store, &range).count;
-        return err;
-    }
-    case WIRE_OP_TXN: return path_prefetch(r, op->txn);
-    case WIRE_OP_NONE: break;
-    }
-    return 0;
-}
-
-static int path_prefetch(struct txn_run *r, const struct wire_txn_req *req)
-{
-    ensure(r->is_prefetch);
-    struct ops ops = ops_of(req, path_next(r));
-    int err = 0;
-    for (size_t i = 0; err == 0 && i < ops.count; i++) {
-        err = op_prefetch(r, &ops.ops[i]);
-    }
-    return err;
-}
-
-int mvcc_prefetch_txn(struct mvcc_store *s, const struct wire_txn_req *req, bool has_waiter,
-                      struct mvcc_values *v)
-{
-    struct txn_run r = {.store = s, .values = v, .is_prefetch = true, .has_waiter = has_waiter};
-    assert_thread(THREAD_MAIN);
-    values_begin(v);
-    buf_clear(&s->txn_path);
-    int err = path_find(&r, req);
-    if (err != 0 || mvcc_values_missing_count(v) > 0) {
-        return err != 0 ? err : values_end(v);
-    }
-    if (path_check(&r, req) != 0) {
-        return 0; /* execution will fail in the same way */
-    }
-    err = path_prefetch(&r, req);
-    return err != 0 ? err : values_end(v);
+    int err = t->store->opts.compat->rules->txn_puts_first ? branch_check(t, 0, false) : 0;
+    return err != 0 ? err : branch_check(t, 0, true);
 }
 
 /* ---- response ---- */
+
+static void plan_close(struct mvcc_txn *t)
+{
+    if (t->plan.store != NULL) {
+        mvcc_plan_end(&t->plan);
+    }
+}
+
+/* Continues without a response. */
+static void response_drop(struct mvcc_txn *t, int err)
+{
+    plan_close(t);
+    t->body = NULL;
+    t->response_err = err;
+}
 
 static size_t header_field_size(int64_t rev)
 {
@@ -362,34 +179,28 @@ static void header_append(struct buf *out, int64_t rev)
     buf_append_varint(out, (uint64_t)rev);
 }
 
-bool txn_op_begin(struct buf *body, enum wire_op_kind kind, int64_t rev, uint64_t body_bytes)
+/* Starts an operation's response, through its header, and reserves `bytes` more. Returns false if
+ * no response is being built. */
+static bool response_begin(struct mvcc_txn *t, enum wire_op_kind kind, int64_t rev, uint64_t bytes)
 {
-    uint64_t inner = header_field_size(rev) + body_bytes;
-    if (body->len + OP_PREFIX_MAX + inner > LIMIT_RESPONSE_BYTES ||
-        buf_try_reserve(body, OP_PREFIX_MAX + inner) != 0) {
+    if (t->body == NULL) {
         return false;
     }
-    /* The kinds equal the field numbers of ResponseOp's oneof. */
-    ensure(kind != WIRE_OP_NONE);
-    wire_append_message_head(body, FIELD_RESPONSES, 1 + varint_len(inner) + inner);
-    wire_append_message_head(body, (uint32_t)kind, inner);
-    header_append(body, rev);
-    return true;
-}
-
-/* Starts an operation's response. Returns false if no response is being built. */
-static bool op_begin(struct txn_run *r, enum wire_op_kind kind, int64_t rev, uint64_t body_bytes)
-{
-    if (r->body != NULL && !txn_op_begin(r->body, kind, rev, body_bytes)) {
-        r->is_too_large = true;
-        r->body = NULL;
+    uint64_t inner = header_field_size(rev) + bytes, total = t->body->len + OP_PREFIX_MAX + inner;
+    int err = total > LIMIT_RESPONSE_BYTES
+                  ? ERR_RPC_RESPONSE_TOO_LARGE
+                  : memory_charge(t->store, &t->charged_bytes, RESPONSE_COPIES * total);
+    if (err != 0 || buf_try_reserve(t->body, OP_PREFIX_MAX + inner) != 0) {
+        response_drop(t, err != 0 ? err : ERR_RPC_RESPONSE_NEEDS_MEMORY);
+        return false;
     }
-    return r->body != NULL;
-}
-
-void txn_succeeded_append(struct buf *body, bool succeeded)
-{
-    wire_append_u64(body, FIELD_SUCCEEDED, succeeded ? 1 : 0);
+    if (t->path_len > 0) {
+        wire_append_message_head(t->body, FIELD_RESPONSES, 1 + varint_len(inner) + inner);
+        wire_append_message_head(t->body, (uint32_t)kind, inner);
+        header_append(t->body, rev);
+    }
+    t->op_end = t->body->len + bytes;
+    return true;
 }
 
 _Static_assert(WIRE_OP_RANGE == 1 && WIRE_OP_PUT == 2 && WIRE_OP_DELETE == 3 && WIRE_OP_TXN == 4,
@@ -410,197 +221,328 @@ static void nested_wrap(struct buf *body, size_t at)
     ensure(before.len == at + head);
 }
 
-/* ---- execution ---- */
+/* ---- phase 3: the operations ---- */
 
-static int plan_append(struct txn_run *r, struct mvcc_plan *plan)
+/* Returns the revision that the current operation sees. */
+static int64_t op_rev(const struct mvcc_txn *t)
 {
-    if (!op_begin(r, WIRE_OP_RANGE, plan->header_rev, plan->body_bytes)) {
+    return t->is_write ? store_index_rev(t->store) : t->before.rev;
+}
+
+static int plan_open(struct mvcc_txn *t, const struct wire_range_req *req)
+{
+    const struct read_snapshot now = {op_rev(t), t->before.compact_rev};
+    int err = plan_begin_at(t->store, req, &now, &t->plan);
+    t->plan.is_chunked = true;
+    return err;
+}
+
+static void plan_hint(struct mvcc_plan *p)
+{
+    size_t i = p->item_at + 1;
+    while (i < p->items_len && fetch_add(p->store, p->items[i])) {
+        i++;
+    }
+}
+
+/* Copies the results of the plan, if one is open, into the response and closes it. */
+static int plan_copy(struct mvcc_txn *t)
+{
+    struct mvcc_plan *p = &t->plan;
+    if (p->store == NULL) {
         return 0;
     }
-    size_t len = (size_t)plan->body_bytes;
-    struct mvcc_sink sink = {r->body->data + r->body->len, 0, len};
-    plan->values = r->values;
-    int err = mvcc_plan_next(plan, &sink);
-    ensure(err != ERR_AGAIN);
-    ensure(err != 0 || sink.len == len);
-    r->body->len += sink.len;
-    return err;
-}
-
-static int plan_sort_now(struct txn_run *r, struct mvcc_plan *plan)
-{
-    /* Records written by this Txn are not in the set yet, but they are in the write buffer. */
-    int err = plan_rows_prefetch(plan, r->values);
-    return err != 0 ? err : mvcc_plan_sort_values(plan, r->values);
-}
-
-static int range_run(struct txn_run *r, const struct wire_range_req *req)
-{
-    ensure(!r->is_prefetch);
-    r->store->counts.ranges++;
-    if (r->body == NULL) {
-        return 0;
-    }
-    struct mvcc_plan plan;
-    int err = mvcc_plan_range(r->store, req, &plan);
-    bool is_open = err == 0;
-    if (is_open && plan.needs_values) {
-        err = plan_sort_now(r, &plan);
-    }
-    if (err == 0) {
-        err = plan_append(r, &plan);
-    }
-    if (is_open) {
-        mvcc_plan_end(&plan);
-    }
-    if (err == ERR_RPC_RESPONSE_TOO_LARGE) {
-        r->is_too_large = true;
-        r->body = NULL;
-        err = 0;
-    }
-    return err;
-}
-
-static int put_run(struct txn_run *r, const struct wire_put_req *req)
-{
-    struct mvcc_store *s = r->store;
-    ensure(s->txn_main > 0);
-    bool has_body =
-        r->body != NULL && op_begin(r, WIRE_OP_PUT, s->txn_main, write_put_body_size(s, req));
-    return write_put(s, req, r->values, has_body ? r->body : NULL);
-}
-
-static int delete_run(struct txn_run *r, const struct wire_delete_req *req)
-{
-    struct mvcc_store *s = r->store;
-    if (s->steps.is_in_delete) {
-        return write_delete(s, req, r->values, NULL);
-    }
-    struct keyrange range = keyrange_make(req->key, req->range_end);
-    struct keysum sum = write_range_sum(s, &range);
-    bool is_changed = s->txn_sub > 0 || sum.count > 0;
-    ensure(s->txn_main > 0);
-    bool has_body =
-        r->body != NULL && op_begin(r, WIRE_OP_DELETE, is_changed ? s->txn_main : s->current_rev,
-                                    write_delete_body_size(sum, req->prev_kv));
-    return write_delete(s, req, r->values, has_body ? r->body : NULL);
-}
-
-static int path_run(struct txn_run *r, const struct wire_txn_req *req);
-
-static int nested_run(struct txn_run *r, const struct wire_txn_req *req)
-{
-    size_t at = r->body != NULL ? r->body->len : 0;
-    if (r->body != NULL) {
-        buf_append_byte(r->body, TAG_HEADER);
-        buf_append_byte(r->body, 0);
-    }
-    int err = path_run(r, req);
-    if (err == 0 && r->body != NULL) {
-        nested_wrap(r->body, at);
-    }
-    return err;
-}
-
-static int op_run(struct txn_run *r, const struct wire_op *op)
-{
-    switch (op->kind) {
-    case WIRE_OP_RANGE: return range_run(r, &op->range);
-    case WIRE_OP_PUT: return put_run(r, &op->put);
-    case WIRE_OP_DELETE: return delete_run(r, &op->del);
-    case WIRE_OP_TXN: return nested_run(r, op->txn);
-    case WIRE_OP_NONE: break;
-    }
-    if (r->body != NULL) {
-        wire_append_message(r->body, FIELD_RESPONSES, SLICE_NULL);
-    }
-    return 0;
-}
-
-static int path_run(struct txn_run *r, const struct wire_txn_req *req)
-{
-    struct write_steps *w = &r->store->steps;
-    ensure(r->store->txn_main > 0);
-    bool succeeded = path_next(r);
-    if (r->body != NULL && !w->is_in_delete) {
-        txn_succeeded_append(r->body, succeeded);
-    }
-    struct ops ops = ops_of(req, succeeded);
-    for (size_t i = w->op; i < ops.count; i++) {
-        int err = op_run(r, &ops.ops[i]);
-        if (err != 0) {
-            w->op = err == ERR_AGAIN ? i : 0;
+    while (p->emitted < p->item_count) {
+        if (step_is_spent(t->store)) {
+            return ERR_AGAIN;
+        }
+        uint64_t emitted = p->emitted;
+        struct mvcc_sink sink = {.data = t->body->data + t->body->len,
+                                 .cap = u64_min(t->op_end - t->body->len, COPY_BYTES)};
+        p->stop_at = emitted + COPY_ITEMS;
+        int err = mvcc_plan_next(p, &sink);
+        t->body->len += sink.len;
+        t->store->counts.work += (p->emitted - emitted) * WORK_RECORD + sink.len / WORK_READ_BYTES;
+        if (err == ERR_COLD) {
+            plan_hint(p);
+        }
+        if (err != 0 && err != ERR_AGAIN) {
             return err;
         }
     }
+    uint8_t trailer[MVCC_TRAILER_MAX];
+    buf_append(t->body, trailer, p->is_prev_kvs ? 0 : mvcc_plan_trailer(p, trailer));
+    ensure(t->body->len == t->op_end);
+    plan_close(t);
     return 0;
 }
 
-/* Returns the number of keys in the branch's range deletes. Returns 0 if it has a nested Txn, which
- * cannot be suspended. */
-static uint64_t count_range_deletes(const struct mvcc_store *s, const struct wire_txn_req *req)
+static int range_run(struct mvcc_txn *t, const struct wire_range_req *req)
 {
-    ensure(s->txn_path.len > 0);
-    struct ops ops = ops_of(req, s->txn_path.data[0] != 0);
-    uint64_t keys = 0;
-    for (size_t i = 0; i < ops.count; i++) {
-        if (ops.ops[i].kind == WIRE_OP_TXN) {
-            return 0;
+    if (t->body != NULL && !t->has_op_begun) {
+        int err = t->plan.store == NULL ? plan_open(t, req) : 0;
+        err = err != 0 ? err : plan_build(&t->plan);
+        if (err_is_rpc(err)) {
+            response_drop(t, err);
+        } else if (err != 0) {
+            return err;
         }
-        if (ops.ops[i].kind == WIRE_OP_DELETE && ops.ops[i].del.range_end.len > 0) {
-            struct keyrange r = keyrange_make(ops.ops[i].del.key, ops.ops[i].del.range_end);
-            keys += write_range_sum(s, &r).count;
-        }
+        t->has_op_begun = response_begin(t, WIRE_OP_RANGE, op_rev(t), t->plan.body_bytes);
     }
-    return keys;
-}
-
-static int txn_begin(struct txn_run *r, const struct wire_txn_req *req)
-{
-    struct mvcc_store *s = r->store;
-    buf_clear(&s->txn_path);
-    int err = path_find(r, req);
-    err = err != 0 ? err : path_check(r, req);
-    if (err == 0) {
-        write_begin(s, count_range_deletes(s, req));
-    }
+    int err = plan_copy(t);
+    t->store->counts.ranges += err == 0;
     return err;
 }
 
-static void txn_resume(struct txn_run *r)
+static int put_run(struct mvcc_txn *t, const struct wire_put_req *req)
 {
-    write_resume(r->store);
-    r->is_too_large = r->store->steps.is_too_large;
-    r->body = r->is_too_large ? NULL : r->body;
+    struct mvcc_store *s = t->store;
+    if (t->body != NULL && !t->has_op_begun) {
+        t->has_op_begun =
+            response_begin(t, WIRE_OP_PUT, s->txn_main, mvcc_put_response_bytes(s, req));
+    }
+    return write_put(s, req, t->body);
 }
 
-int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req, struct mvcc_values *v,
-                   struct buf *body, int64_t *out_rev)
+static void delete_begin(struct mvcc_txn *t, const struct wire_delete_req *req,
+                         const struct keyrange *range)
 {
-    struct txn_run r = {.store = s, .values = v, .body = body};
-    int err = 0;
-    assert_thread(THREAD_MAIN);
-    if (s->steps.is_suspended) {
-        txn_resume(&r);
-    } else {
-        err = txn_begin(&r, req);
+    struct keysum sum = write_range_sum(t->store, range);
+    int64_t rev = sum.count > 0 ? t->store->txn_main : op_rev(t);
+    uint64_t bytes = sum.count > 0 ? 1 + varint_len(sum.count) : 0;
+    t->has_op_begun = true;
+    t->deletes_left = sum.count;
+    if (!response_begin(t, WIRE_OP_DELETE, rev, bytes + (req->prev_kv ? sum.bytes : 0))) {
+        return;
     }
-    if (err != 0) {
+    wire_append_u64(t->body, FIELD_DELETED, sum.count);
+    if (req->prev_kv) {
+        /* The size is checked, and all keys at the newest revision need no scan. */
+        const struct wire_range_req all = {.key = req->key, .range_end = req->range_end};
+        ensure(plan_open(t, &all) == 0 && t->plan.is_built);
+        t->plan.is_prev_kvs = true;
+    }
+}
+
+static int delete_run(struct mvcc_txn *t, const struct wire_delete_req *req)
+{
+    struct keyrange range = keyrange_make(req->key, req->range_end);
+    if (!t->has_op_begun) {
+        delete_begin(t, req, &range);
+    }
+    int err = plan_copy(t);
+    err = err != 0 ? err : write_delete(t->store, req->key, &t->deletes_left);
+    t->store->counts.deletes += err == 0;
+    t->store->counts.ranges += err == 0 && req->prev_kv;
+    return err;
+}
+
+static void branch_enter(struct mvcc_txn *t, size_t at)
+{
+    ensure(at < t->path_len);
+    t->path_at = at;
+    t->path_next = at + 1;
+    if (t->body == NULL) {
+        return;
+    }
+    t->path[at].body_at = t->body->len;
+    if (at > 0) { /* a nested Txn has an empty header */
+        buf_append_byte(t->body, TAG_HEADER);
+        buf_append_byte(t->body, 0);
+    }
+    wire_append_u64(t->body, FIELD_SUCCEEDED, t->path[at].has_succeeded);
+}
+
+static void branch_leave(struct mvcc_txn *t, const struct branch *b)
+{
+    if (t->body != NULL) {
+        nested_wrap(t->body, b->body_at);
+        t->store->counts.work += (t->body->len - b->body_at) / WORK_COPY_BYTES;
+    }
+    t->path_at = b->parent;
+}
+
+static int op_run(struct mvcc_txn *t, const struct wire_op *op)
+{
+    switch (op->kind) {
+    case WIRE_OP_RANGE: return range_run(t, &op->range);
+    case WIRE_OP_PUT: return put_run(t, &op->put);
+    case WIRE_OP_DELETE: return delete_run(t, &op->del);
+    case WIRE_OP_TXN: branch_enter(t, t->path_next); return 0;
+    case WIRE_OP_NONE: break;
+    }
+    if (t->body != NULL) {
+        wire_append_message(t->body, FIELD_RESPONSES, SLICE_NULL);
+    }
+    return 0;
+}
+
+/* Lets one fetch serve the next operations on single keys too. */
+static void ops_hint(struct mvcc_txn *t, const struct branch *b)
+{
+    for (size_t i = b->op_at + 1; i < b->op_count && i <= b->op_at + FETCH_HINT_OPS; i++) {
+        const struct wire_op *op = &b->ops[i];
+        if (op->kind == WIRE_OP_PUT && write_put_needs_record(&op->put, t->body)) {
+            fetch_add_key(t->store, op->put.key, op_rev(t));
+        } else if (t->body != NULL && op->kind == WIRE_OP_RANGE) {
+            fetch_add_key(t->store, op->range.key, op_rev(t));
+        } else if (t->body != NULL && op->kind == WIRE_OP_DELETE && op->del.prev_kv) {
+            fetch_add_key(t->store, op->del.key, op_rev(t));
+        }
+    }
+}
+
+static int path_run(struct mvcc_txn *t)
+{
+    while (t->path_at > 0 || t->path[0].op_at < t->path[0].op_count) {
+        struct branch *b = &t->path[t->path_at];
+        if (step_is_spent(t->store)) {
+            return ERR_AGAIN;
+        }
+        if (b->op_at == b->op_count) {
+            branch_leave(t, b);
+            continue;
+        }
+        int err = op_run(t, &b->ops[b->op_at]);
+        if (err == ERR_COLD) {
+            ops_hint(t, b);
+        }
+        if (err != 0) {
+            return err;
+        }
+        b->op_at++;
+        t->has_op_begun = false;
+        t->store->counts.work += WORK_LOOKUP;
+    }
+    ensure(t->path_next == t->path_len);
+    return 0;
+}
+
+/* ---- lifecycle ---- */
+
+struct mvcc_txn *txn_create(struct mvcc_store *s, bool is_write)
+{
+    struct mvcc_txn *t = mem_zalloc(sizeof(*t));
+    t->store = s;
+    t->is_write = is_write;
+    list_node_init(&t->hold.node);
+    return t;
+}
+
+void mvcc_txn_destroy(struct mvcc_txn *t)
+{
+    if (t == NULL) {
+        return;
+    }
+    plan_close(t);
+    memory_release(t->store, &t->charged_bytes);
+    mvcc_hold_remove(&t->hold);
+    buf_deinit(&t->compare.key);
+    mem_free(t->path);
+    mem_free(t);
+}
+
+static void txn_begin(struct mvcc_txn *t, const struct wire_txn_req *req, struct buf *body)
+{
+    ensure(t->plan.store == NULL);
+    t->before = (struct read_snapshot){t->store->current_rev, t->store->compact_rev};
+    t->path_len = 0;
+    t->path_at = 0;
+    t->undecided = req;
+    t->has_op_begun = false;
+    t->body = body;
+    t->response_err = 0;
+}
+
+static int txn_run(struct mvcc_txn *t)
+{
+    if (t->undecided != NULL) {
+        int err = path_find(t);
+        err = err != 0 ? err : path_check(t);
+        if (err != 0) {
+            return err;
+        }
+        if (t->is_write) {
+            write_begin(t->store);
+        } else {
+            t->store->counts.txns += t->path[0].op_count > 1;
+        }
+        branch_enter(t, 0);
+    }
+    return path_run(t);
+}
+
+/* ---- writes ---- */
+
+static struct mvcc_txn *apply_step_begin(struct mvcc_store *s, const struct wire_txn_req *req,
+                                         struct buf *body)
+{
+    struct mvcc_txn *t = s->steps.txn;
+    if (write_step_begin(s)) {
+        txn_begin(t, req, body);
+    } else if (body != t->body) {
+        response_drop(t, ERR_RPC_CONTEXT_CANCELED);
+    }
+    return t;
+}
+
+static int apply_step_end(struct mvcc_txn *t, const struct buf *body, int err)
+{
+    if (write_step_end(t->store, err) != 0) {
         return err;
     }
-    err = path_run(&r, req);
-    if (err == ERR_AGAIN) {
-        s->steps.is_too_large = r.is_too_large;
-        return write_suspend(s);
+    memory_release(t->store, &t->charged_bytes);
+    return body != t->body ? ERR_RPC_RESPONSE_DROPPED : 0;
+}
+
+int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req, struct buf *body)
+{
+    struct mvcc_txn *t = apply_step_begin(s, req, body);
+    return apply_step_end(t, body, txn_run(t));
+}
+
+int mvcc_apply_delete(struct mvcc_store *s, const struct wire_delete_req *req, struct buf *body)
+{
+    struct mvcc_txn *t = apply_step_begin(s, NULL, body);
+    if (!t->has_op_begun) {
+        write_begin(s);
     }
-    ensure(err != 0 || r.path_at == s->txn_path.len); /* the whole path was consumed */
-    ensure(err != ERR_COLD || s->txn_sub == 0);
-    write_end(s);
-    *out_rev = s->current_rev;
-    return err == 0 && r.is_too_large ? ERR_RPC_RESPONSE_TOO_LARGE : err;
+    return apply_step_end(t, body, delete_run(t, req));
 }
 
 bool mvcc_txn_has_succeeded(const struct mvcc_store *s)
 {
-    return s->txn_path.len > 0 && s->txn_path.data[0] != 0;
+    return s->steps.txn->path_len > 0 && s->steps.txn->path[0].has_succeeded;
+}
+
+/* ---- reads ---- */
+
+/* Lowers `rev` to the oldest revision that `ops` read and that is not compacted. */
+static int64_t oldest_read(const struct mvcc_store *s, const struct wire_op *ops, size_t count,
+                           int64_t rev)
+{
+    for (size_t i = 0; i < count; i++) {
+        ensure(ops[i].kind == WIRE_OP_RANGE);
+        int64_t wanted = ops[i].range.revision;
+        rev = wanted > 0 && wanted >= s->compact_rev && wanted < rev ? wanted : rev;
+    }
+    return rev;
+}
+
+struct mvcc_txn *mvcc_txn_read_create(struct mvcc_store *s, const struct wire_txn_req *req,
+                                      struct buf *body)
+{
+    struct mvcc_txn *t = txn_create(s, false);
+    txn_begin(t, req, body);
+    /* The branch may be chosen several steps later, so both must stay readable. */
+    int64_t oldest = oldest_read(s, req->success, req->success_count, s->current_rev);
+    mvcc_hold_add(s, &t->hold, oldest_read(s, req->failure, req->failure_count, oldest));
+    return t;
+}
+
+int mvcc_txn_read_step(struct mvcc_txn *t, struct mvcc_fetch *fetch, uint64_t work)
+{
+    step_begin(t->store, fetch, work);
+    int err = step_end(t->store, txn_run(t));
+    return t->response_err != 0 ? t->response_err : err;
 }

@@ -8,7 +8,7 @@
  * prechecked, and only then applied.
  *
  * Invariants:
- * - After a successful prefetch, execution needs no uncached value.
+ * - A read-only Txn sees no write or compaction that follows its creation.
  * - A Txn that fails its precheck has no effect.
  *
  * Thread: main. Functions without a store argument are pure.
@@ -33,23 +33,23 @@ bool mvcc_txn_is_read_only(const struct wire_txn_req *req);
  * ReadIndex. */
 bool mvcc_txn_is_serializable(const struct wire_txn_req *req);
 
-/* Like mvcc_prefetch_put. May return ERR_COLD several times: for compares, then for the chosen
- * path. */
-MUST_USE int mvcc_prefetch_txn(struct mvcc_store *s, const struct wire_txn_req *req,
-                               bool has_waiter, struct mvcc_values *v);
-/* Applies a Txn, which may be read-only, as at most one revision.
- *
- * body     receives the TxnResponse without its header. If NULL, ranges are not executed.
- * out_rev  receives the revision for the header.
- *
- * Errors: those of mvcc_apply_put, ERR_RPC_FUTURE_REV, ERR_RPC_COMPACTED, and ERR_AGAIN like
- * mvcc_apply_delete. A branch with a nested Txn is always applied in one step. *out_rev is not set
- * after ERR_AGAIN, or after an error in the compares or the precheck. */
-MUST_USE int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req,
-                            struct mvcc_values *v, struct buf *body, int64_t *out_rev);
-/* Returns whether the compares of the last mvcc_apply_txn held. Valid until the next Txn is
- * prefetched or applied. */
+/* Runs one step of a Txn, which may be read-only, like mvcc_apply_delete. If `body` is NULL, ranges
+ * are not executed. Further errors, all without effect: those of mvcc_apply_put, ERR_RPC_FUTURE_REV
+ * and ERR_RPC_COMPACTED. */
+MUST_USE int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req, struct buf *body);
+/* Returns whether the compares of the last mvcc_apply_txn held. Valid until the next write. */
 bool mvcc_txn_has_succeeded(const struct mvcc_store *s);
+
+/* Starts a Txn for which mvcc_txn_is_read_only holds, at mvcc_rev. `body` receives the TxnResponse
+ * without its header. The caller keeps `req` and `body` alive until mvcc_txn_destroy. */
+struct mvcc_txn *mvcc_txn_read_create(struct mvcc_store *s, const struct wire_txn_req *req,
+                                      struct buf *body);
+/* Runs one step. Arguments and results are as for mvcc_plan_build, with the errors of
+ * mvcc_plan_begin. The body is valid only after a step has returned 0. */
+MUST_USE int mvcc_txn_read_step(struct mvcc_txn *t, struct mvcc_fetch *fetch, uint64_t work);
+/* Releases the revision and frees `t`, which may be NULL. */
+void mvcc_txn_destroy(struct mvcc_txn *t);
+
 /* Like mvcc_put_response_bytes, for a Txn. */
 uint64_t mvcc_txn_response_bytes(struct mvcc_store *s, const struct wire_txn_req *req);
 
@@ -58,8 +58,9 @@ uint64_t mvcc_txn_response_bytes(struct mvcc_store *s, const struct wire_txn_req
 bool mvcc_txn_grows(struct mvcc_store *s, const struct wire_txn_req *req, int64_t slack_bytes);
 
 struct mvcc_txn_cost {
-    uint64_t work;           /* in visits of an index entry, about 0.1 us each */
+    uint64_t work;           /* in the unit of MVCC_STEP_WORK */
     uint64_t response_bytes; /* an estimate, not a bound */
+    uint64_t write_bytes;    /* memory for changes whose size the request does not limit */
 };
 
 /* Estimates the cost of applying `req` now, from the index alone. Always counts the more expensive
@@ -76,7 +77,7 @@ enum txn_branch { TXN_SUCCESS, TXN_FAILURE, TXN_EITHER };
 enum { TXN_BRANCH_BUDGET = 4096 };
 /* Predicts the branch that would be taken now, without reading values.
  *
- * budget  index entries that may still be visited; decremented. One request, including its
+ * budget  work that may still be done; decremented. One request, including its
  *         nested Txns, starts with TXN_BRANCH_BUDGET.
  *
  * Returns TXN_EITHER for a VALUE compare or once the budget is exhausted. */

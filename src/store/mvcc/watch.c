@@ -85,7 +85,7 @@ void watchable_on_event(struct watchable_store *ws, const struct mvcc_event *eve
 {
     assert_thread(THREAD_MAIN);
     if (event->is_multistep) {
-        watch_hold(ws, event);
+        watch_hold(ws, &(struct watch_event){.rev = event->rev, .key = event->key});
     } else if (ws->count > ws->unsynced_count &&
                !watch_event_add(&ws->pending, event->rev, event->stored)) {
         ws->err = ERR_CORRUPT;
@@ -137,7 +137,12 @@ void watchable_flush(struct watchable_store *ws)
 {
     assert_thread(THREAD_MAIN);
     struct watch_events *es = &ws->pending;
+    int64_t now = mvcc_rev(ws->store);
     ws->visits = 0;
+    /* the first step of a multi-step write */
+    while (es->len > 0 && es->items[es->len - 1].rev.main > now) {
+        watch_hold(ws, &es->items[--es->len]);
+    }
     for (size_t at = 0; at < es->len && ws->count > ws->unsynced_count;) {
         size_t end = group_end(es, at);
         deliver_synced(ws, es->items, at, end);
@@ -149,10 +154,10 @@ void watchable_flush(struct watchable_store *ws)
         watch_events_clear(es);
     }
     ensure(es->len == 0);
-    if (!mvcc_write_is_suspended(ws->store)) {
+    /* Consecutive multi-step writes must not hold a watcher forever. */
+    if (!mvcc_write_is_multistep(ws->store) || now > ws->rev) {
         watch_demote_held(ws);
     }
-    int64_t now = mvcc_rev(ws->store);
     ws->rev = ws->rev > now ? ws->rev : now;
 }
 

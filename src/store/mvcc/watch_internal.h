@@ -208,7 +208,7 @@ void watch_demote_all(struct watchable_store *ws, int64_t next_rev);
 /* Makes a watcher that has caught up synced, or holds it during a multi-step write. */
 void watch_mark_synced(struct watchable_store *ws, struct watcher *w);
 /* Holds the synced watchers that match an event of a multi-step write. */
-void watch_hold(struct watchable_store *ws, const struct mvcc_event *event);
+void watch_hold(struct watchable_store *ws, const struct watch_event *event);
 /* Demotes all held watchers. */
 void watch_demote_held(struct watchable_store *ws);
 /* Moves a watcher to its stream's waiting list. */

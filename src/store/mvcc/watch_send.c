@@ -98,7 +98,7 @@ void watch_mark_synced(struct watchable_store *ws, struct watcher *w)
 {
     ensure(!w->is_synced);
     ensure(w->next_rev > ws->rev);
-    if (mvcc_write_is_suspended(ws->store)) { /* it has missed the earlier steps of this write */
+    if (mvcc_write_is_multistep(ws->store)) { /* it has missed the earlier steps of this write */
         hold(ws, w);
         return;
     }
@@ -163,11 +163,9 @@ static bool hold_first_match(void *arg, struct watch_interval *i)
     return true;
 }
 
-void watch_hold(struct watchable_store *ws, const struct mvcc_event *event)
+void watch_hold(struct watchable_store *ws, const struct watch_event *event)
 {
-    const struct watch_event e = {.rev = event->rev};
-    struct match m = {ws, &e, 0};
-    ensure(event->is_multistep);
+    struct match m = {ws, event, 0};
     while (ws->count > ws->unsynced_count &&
            !watch_index_find(&ws->index, event->key, hold_first_match, &m)) {
         if (ws->visits > ws->visits_max) {

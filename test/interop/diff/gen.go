@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand"
 
+	"cairn.test/interop/diff/overlap"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
@@ -20,6 +21,8 @@ type generator struct {
 	seen      []*mvccpb.KeyValue
 	alarms    []*pb.AlarmMember
 	memberID  uint64
+	// Favors transactions that read after they write, and omits requests that only Cairn receives.
+	isUncached bool
 	// Picks a lease ID for a put. If nil, only the leases of the base directory are used.
 	drawLease func() int64
 }
@@ -335,13 +338,16 @@ func (g *generator) next() request {
 		if g.oneIn(25) {
 			r = g.mutate(r)
 		}
-		if r.isKiller = g.kills(r); r.isKiller || !mayPanic(r) {
+		if r.isKiller = g.kills(r); !(r.isKiller && g.isUncached) {
 			return r
 		}
 	}
 }
 
 func (g *generator) draw() request {
+	if g.isUncached && g.oneIn(3) {
+		return encode(kv+"Txn", g.readAfterWrite())
+	}
 	switch n := g.rnd.Intn(2000); {
 	case n < 640:
 		return encode(kv+"Range", g.rangeRequest())
@@ -457,26 +463,6 @@ func killsTxn(t *pb.TxnRequest) bool {
 	return is
 }
 
-// mayPanic detects a transaction that may put a key with ignore_value or ignore_lease after deleting it. etcd's
-// duplicate key check allows this if the delete's range_end is "\0", and etcd then panics. Cairn stores an empty
-// value. Such requests are not sent.
-func mayPanic(r request) bool {
-	var m pb.TxnRequest
-	if r.method != kv+"Txn" || proto.Unmarshal(r.body, &m) != nil {
-		return false
-	}
-	hasIgnore, hasOpenDelete := false, false
-	visit(&m, func(op *pb.RequestOp) {
-		if p := op.GetRequestPut(); p != nil {
-			hasIgnore = hasIgnore || p.IgnoreValue || p.IgnoreLease
-		}
-		if d := op.GetRequestDeleteRange(); d != nil {
-			hasOpenDelete = hasOpenDelete || (len(d.RangeEnd) == 1 && d.RangeEnd[0] == 0)
-		}
-	})
-	return hasIgnore && hasOpenDelete
-}
-
 func visit(t *pb.TxnRequest, f func(op *pb.RequestOp)) {
 	for _, ops := range [][]*pb.RequestOp{t.Success, t.Failure} {
 		for _, op := range ops {
@@ -506,7 +492,7 @@ func (g *generator) kills(r request) bool {
 		return g.level == "3.5" && proto.Unmarshal(r.body, &m) == nil && isUnknownTarget(&m)
 	case kv + "Txn":
 		var m pb.TxnRequest
-		return g.level == "3.5" && proto.Unmarshal(r.body, &m) == nil && killsTxn(&m)
+		return proto.Unmarshal(r.body, &m) == nil && ((g.level == "3.5" && killsTxn(&m)) || overlap.PutsAndDeletes(&m))
 	}
 	return false
 }

@@ -181,6 +181,23 @@ func (g *generator) txn() request {
 	}
 }
 
+// readAfterWrite returns a transaction whose writes change which values its sorted and limited ranges return.
+func (g *generator) readAfterWrite() *pb.TxnRequest {
+	t := &pb.TxnRequest{}
+	next := g.rnd.Intn(len(keys))
+	for n := 1 + g.rnd.Intn(3); n > 0; n-- {
+		write := putOp(g.txnPut(&next))
+		if g.oneIn(4) {
+			write = deleteOp(g.txnDelete(&next))
+		}
+		r := g.txnRange()
+		r.Limit = g.rnd.Int63n(4)
+		g.rangeSort(r)
+		t.Success = append(t.Success, write, rangeOp(r))
+	}
+	return t
+}
+
 func (g *generator) readOnly() *pb.TxnRequest {
 	t := &pb.TxnRequest{}
 	for n := g.rnd.Intn(3); n > 0; n-- {

@@ -138,12 +138,14 @@ func main() {
 	replay := flag.String("replay", "", "send the requests of this file instead")
 	scenarioName := flag.String("scenario", "kv", "what the requests are about: kv or watch")
 	check := flag.Bool("check", true, "fail when a branch was not taken")
+	uncached := flag.Bool("uncached", false, "favor requests whose values are hard to predict")
 	flag.Parse()
 	scenario, has := scenarios[*scenarioName]
 	if !has {
 		fail(2, fmt.Errorf("unknown scenario %s", *scenarioName))
 	}
 	run.gen = newGenerator(*seed, *level)
+	run.gen.isUncached = *uncached
 	if err := run.pair.connect(); err != nil {
 		fail(2, err)
 	}

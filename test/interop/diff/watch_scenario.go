@@ -469,7 +469,7 @@ func (st *scenario) write() error {
 		if g.oneIn(2) {
 			r = g.txn()
 		}
-		if !g.kills(r) && !mayPanic(r) && len(r.body) < bigValue {
+		if !g.kills(r) && len(r.body) < bigValue {
 			return st.do(r)
 		}
 	}

@@ -24,7 +24,6 @@ struct fixture {
     struct auth_store *auth;
     struct mvcc_store *store;
     struct membership members;
-    struct mvcc_values *values;
     struct apply *a;
     struct buf body;      /* body of the last response */
     struct buf first_key; /* apply_first_key of the last entry */
@@ -76,7 +75,6 @@ static int setup(void **state)
     auth_store_activate(f->auth);
     struct mvcc_options mo = {.backend = f->b, .lessor = f->lessor, .bucket_meta = SCHEMA_META};
     f->store = mvcc_create(&mo);
-    f->values = mvcc_values_create(f->store);
     membership_init(&f->members);
     add_member(f, SELF);
     make_apply(f, COMPAT_3_7);
@@ -88,7 +86,6 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
     apply_destroy(f->a);
-    mvcc_values_destroy(f->values);
     mvcc_destroy(f->store);
     lessor_destroy(f->lessor);
     auth_store_destroy(f->auth);
@@ -115,16 +112,12 @@ static int run_data(struct fixture *f, struct slice data)
     buf_clear(&f->body);
     int err = apply_begin(f->a, data, &f->id);
     if (err == 0) {
-        err = apply_prefetch(f->a, true, f->values);
-    }
-    if (err == 0) {
         const struct apply_context now = {.index = f->index + 1,
                                           .now_ms = NOW_MS,
                                           .used_bytes = f->used_bytes,
                                           .quota_bytes = f->quota_bytes};
-        err = apply_run(f->a, f->values, &now, &f->body, &f->res);
+        err = apply_run(f->a, &now, &f->body, &f->res);
     }
-    mvcc_values_clear(f->values);
     backend_seal(f->b, ++f->index, 1, NOW_MS);
     return err;
 }
@@ -235,7 +228,7 @@ static void expect_get(struct fixture *f, const char *key, const char *want)
     struct mvcc_plan plan;
     uint8_t bytes[512];
     struct mvcc_sink sink = {bytes, 0, sizeof(bytes)};
-    assert_int_equal(mvcc_plan_range(f->store, &req, &plan), 0);
+    assert_int_equal(mvcc_plan_begin(f->store, &req, &plan), 0);
     assert_int_equal(plan.count, want != NULL);
     assert_int_equal(mvcc_plan_next(&plan, &sink), 0);
     mvcc_plan_end(&plan);

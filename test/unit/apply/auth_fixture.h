@@ -22,7 +22,6 @@ struct fixture {
     struct auth_store *auth;
     struct mvcc_store *store;
     struct membership members;
-    struct mvcc_values *values;
     struct apply *a;
     struct buf body;
     struct apply_result res;
@@ -53,7 +52,6 @@ static int setup(void **state)
     auth_store_activate(f->auth);
     struct mvcc_options mo = {.backend = f->b, .lessor = f->lessor, .bucket_meta = SCHEMA_META};
     f->store = mvcc_create(&mo);
-    f->values = mvcc_values_create(f->store);
     membership_init(&f->members);
     f->compat = *compat_fixed(COMPAT_3_7);
     struct apply_options ao = {.backend = f->b,
@@ -74,7 +72,6 @@ static int teardown(void **state)
     struct fixture *f = *state;
     auth_store_check(f->auth);
     apply_destroy(f->a);
-    mvcc_values_destroy(f->values);
     mvcc_destroy(f->store);
     lessor_destroy(f->lessor);
     auth_store_destroy(f->auth);
@@ -106,9 +103,7 @@ static int run(struct fixture *f, uint32_t which, struct buf *body)
     buf_clear(&f->body);
     const struct apply_context now = {.index = ++f->index, .now_ms = NOW_MS};
     assert_int_equal(apply_begin(f->a, slice_make(data, n), &id), 0);
-    assert_int_equal(apply_prefetch(f->a, !f->is_remote, f->values), 0);
-    assert_int_equal(apply_run(f->a, f->values, &now, f->is_remote ? NULL : &f->body, &f->res), 0);
-    mvcc_values_clear(f->values);
+    assert_int_equal(apply_run(f->a, &now, f->is_remote ? NULL : &f->body, &f->res), 0);
     backend_seal(f->b, f->index, 1, NOW_MS);
     mem_free(data);
     buf_deinit(body);

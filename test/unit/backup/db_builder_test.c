@@ -132,17 +132,15 @@ static void change_one(struct world *w)
     char value[16];
     (void)snprintf(key, sizeof(key), "k/%c", 'a' + (int)random_below(w, KEYS));
     (void)snprintf(value, sizeof(value), "%" PRIu64, random_below(w, 1000000));
-    struct mvcc_values *v = mvcc_values_create(w->store);
     if (random_below(w, 4) > 0) {
         struct wire_put_req put = {.key = slice_cstr(key), .value = slice_cstr(value)};
         put.lease = random_below(w, 3) == 0 ? w->leases[random_below(w, LEASES)] : 0;
-        assert_int_equal(mvcc_apply_put(w->store, &put, v, NULL), 0);
+        assert_int_equal(mvcc_apply_put(w->store, &put, NULL), 0);
     } else {
         struct wire_delete_req del = {.key = slice_cstr(key)};
         del.range_end = random_below(w, 6) == 0 ? SLICE_LIT("k/z") : SLICE_NULL;
-        assert_int_equal(mvcc_apply_delete(w->store, &del, v, NULL), 0);
+        assert_int_equal(mvcc_apply_delete(w->store, &del, NULL), 0);
     }
-    mvcc_values_destroy(v);
 }
 
 static void upload_segment(struct world *w);

@@ -181,7 +181,7 @@ static void test_hot_key_takes_many_steps(void **state)
     world_init(&w, 1);
     struct wire_put_req put = {.key = SLICE_LIT("hot"), .value = SLICE_LIT("v")};
     for (int i = 0; i < 3000; i++) {
-        assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
+        assert_int_equal(mvcc_apply_put(w.store, &put, NULL), 0);
     }
     assert_int_equal(mvcc_compact(w.store, 2900), 0);
     mvcc_compact_hash_skip(w.store);
@@ -195,7 +195,7 @@ static void test_hot_key_takes_many_steps(void **state)
     assert_int_equal(fake_backend_record_count(w.backend), 102);
     struct wire_range_req r = {.key = put.key, .revision = 2950};
     struct mvcc_plan plan;
-    assert_int_equal(mvcc_plan_range(w.store, &r, &plan), 0);
+    assert_int_equal(world_plan(&w, &r, &plan), 0);
     assert_int_equal(plan.items[0].main, 2950);
     mvcc_plan_end(&plan);
     world_deinit(&w);
@@ -210,7 +210,7 @@ static void test_long_history_is_queued_in_steps(void **state)
     world_init(&w, 1);
     struct wire_put_req put = {.key = SLICE_LIT("hot"), .value = SLICE_LIT("v")};
     for (int i = 0; i < PUTS; i++) {
-        assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
+        assert_int_equal(mvcc_apply_put(w.store, &put, NULL), 0);
     }
     assert_int_equal(mvcc_compact(w.store, mvcc_rev(w.store)), 0);
     mvcc_compact_hash_skip(w.store);
@@ -219,7 +219,7 @@ static void test_long_history_is_queued_in_steps(void **state)
         size_t queued = w.store->compaction.removals.len;
         (void)mvcc_compact_step(w.store, 1000, NULL);
         assert_true(w.store->compaction.removals.len <= queued + MVCC_STEP_KEYS);
-        assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
+        assert_int_equal(mvcc_apply_put(w.store, &put, NULL), 0);
         mvcc_check(w.store);
     }
     assert_int_equal(fake_backend_record_count(w.backend), 1 + steps);
@@ -236,7 +236,7 @@ static void test_large_compaction_takes_one_pass(void **state)
     for (uint32_t i = 0; i < PUTS; i++) {
         uint32_t key = i % KEYS;
         struct wire_put_req put = {.key = slice_make(&key, sizeof(key))};
-        assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
+        assert_int_equal(mvcc_apply_put(w.store, &put, NULL), 0);
     }
     assert_int_equal(mvcc_compact(w.store, mvcc_rev(w.store)), 0);
     mvcc_compact_hash_skip(w.store);
@@ -256,7 +256,7 @@ static size_t removed_for(int64_t revs_per_leaf, uint64_t *bytes)
     fake_backend_leaf_set(w.backend, revs_per_leaf);
     struct wire_put_req put = {.key = SLICE_LIT("hot"), .value = SLICE_LIT("v")};
     for (int i = 0; i < 3000; i++) {
-        assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
+        assert_int_equal(mvcc_apply_put(w.store, &put, NULL), 0);
     }
     assert_int_equal(mvcc_compact(w.store, 2900), 0);
     mvcc_compact_hash_skip(w.store);
@@ -292,7 +292,7 @@ static void test_large_records_limit_a_step(void **state)
     uint8_t *value = mem_zalloc(VALUE);
     struct wire_put_req put = {.key = SLICE_LIT("k"), .value = slice_make(value, VALUE)};
     for (int i = 0; i < 3 * RECORDS_PER_STEP; i++) {
-        assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
+        assert_int_equal(mvcc_apply_put(w.store, &put, NULL), 0);
     }
     assert_int_equal(mvcc_compact(w.store, 3 * RECORDS_PER_STEP), 0);
     mvcc_compact_hash_skip(w.store);
@@ -308,7 +308,7 @@ static void test_pins_delay_removal(void **state)
     world_init(&w, 1);
     struct wire_put_req put = {.key = SLICE_LIT("k"), .value = SLICE_LIT("v")};
     for (int i = 0; i < 10; i++) {
-        assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
+        assert_int_equal(mvcc_apply_put(w.store, &put, NULL), 0);
     }
     struct mvcc_hold old;
     struct mvcc_hold exact;

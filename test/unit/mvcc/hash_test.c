@@ -14,7 +14,7 @@
 static void put(struct world *w, const char *key, const char *value)
 {
     struct wire_put_req r = {.key = slice_cstr(key), .value = slice_cstr(value)};
-    assert_int_equal(mvcc_apply_put(w->store, &r, NULL, NULL), 0);
+    assert_int_equal(mvcc_apply_put(w->store, &r, NULL), 0);
 }
 
 static void del(struct world *w, const char *key)

@@ -26,7 +26,7 @@ static void change(struct world *w, uint64_t i)
         assert_int_equal(world_delete(w, &req), 0);
     } else {
         struct wire_put_req req = {.key = key, .value = SLICE_LIT("value")};
-        assert_int_equal(mvcc_apply_put(w->store, &req, NULL, NULL), 0);
+        assert_int_equal(mvcc_apply_put(w->store, &req, NULL), 0);
     }
 }
 
@@ -120,9 +120,9 @@ static void test_long_histories(void **state)
     changes(&w, 1000);
     for (unsigned i = 0; i < 5 * MVCC_INDEX_LONG_REVS / 2; i++) {
         struct wire_put_req req = {.key = slice_cstr(names[i % 2 * 2]), .value = SLICE_LIT("v")};
-        assert_int_equal(mvcc_apply_put(w.store, &req, NULL, NULL), 0);
+        assert_int_equal(mvcc_apply_put(w.store, &req, NULL), 0);
         req.key = slice_cstr(names[1]);
-        assert_int_equal(mvcc_apply_put(w.store, &req, NULL, NULL), 0);
+        assert_int_equal(mvcc_apply_put(w.store, &req, NULL), 0);
     }
     struct mvcc_index_file *f = mvcc_index_file_begin(w.store, &fs->disk, "/member/cairn", ID);
     struct bolt_index_ref index = mvcc_index_file_id(f);
@@ -136,8 +136,8 @@ static void test_long_histories(void **state)
         for (size_t i = 0; i < 3; i++) {
             struct wire_delete_req req = {.key = slice_cstr(names[i])};
             struct wire_put_req again = {.key = req.key, .value = SLICE_LIT("again")};
-            assert_int_equal(mvcc_apply_delete(w.store, &req, NULL, NULL), 0);
-            assert_int_equal(mvcc_apply_put(w.store, &again, NULL, NULL), 0);
+            assert_int_equal(mvcc_apply_delete(w.store, &req, NULL), 0);
+            assert_int_equal(mvcc_apply_put(w.store, &again, NULL), 0);
         }
     }
     mvcc_index_file_end(f);

@@ -28,7 +28,7 @@ static uint64_t bytes_below(struct world *w, const char *prefix, uint64_t *keys)
     (void)snprintf(end, sizeof(end), "%s", prefix);
     end[strlen(end) - 1]++;
     const struct wire_range_req req = {.key = slice_cstr(prefix), .range_end = slice_cstr(end)};
-    assert_int_equal(mvcc_plan_range(w->store, &req, &plan), 0);
+    assert_int_equal(world_plan(w, &req, &plan), 0);
     uint64_t bytes = plan.kvs_bytes;
     *keys = (uint64_t)plan.count;
     mvcc_plan_end(&plan);

@@ -200,7 +200,7 @@ static void test_random_ranges(void **state)
 static void put_str(struct world *w, const char *key, const char *value)
 {
     struct wire_put_req r = {.key = slice_cstr(key), .value = slice_cstr(value)};
-    assert_int_equal(mvcc_apply_put(w->store, &r, NULL, NULL), 0);
+    assert_int_equal(mvcc_apply_put(w->store, &r, NULL), 0);
 }
 
 static void first_key_is(struct world *w, const struct wire_range_req *r, const char *key)
@@ -248,16 +248,16 @@ static void test_revision_errors(void **state)
     world_compact(&w, 4);
     struct mvcc_plan p;
     struct wire_range_req r = {.key = SLICE_LIT("a"), .revision = 8};
-    assert_int_equal(mvcc_plan_range(w.store, &r, &p), ERR_RPC_FUTURE_REV);
+    assert_int_equal(world_plan(&w, &r, &p), ERR_RPC_FUTURE_REV);
     r.revision = 3;
-    assert_int_equal(mvcc_plan_range(w.store, &r, &p), ERR_RPC_COMPACTED);
+    assert_int_equal(world_plan(&w, &r, &p), ERR_RPC_COMPACTED);
     r.revision = 4;
-    assert_int_equal(mvcc_plan_range(w.store, &r, &p), 0);
+    assert_int_equal(world_plan(&w, &r, &p), 0);
     assert_int_equal(p.header_rev, 7);
     assert_int_equal(p.items[0].main, 4);
     mvcc_plan_end(&p);
     r.revision = -9; /* same as 0 */
-    assert_int_equal(mvcc_plan_range(w.store, &r, &p), 0);
+    assert_int_equal(world_plan(&w, &r, &p), 0);
     assert_int_equal(p.items[0].main, 7);
     mvcc_plan_end(&p);
     world_deinit(&w);
@@ -327,7 +327,7 @@ static void many_init(struct world *w)
         char value[64];
         struct wire_put_req r = {.key = many_key(i, b)};
         r.value = slice_make(value, (size_t)snprintf(value, 64, "value of %d", i));
-        assert_int_equal(mvcc_apply_put(w->store, &r, NULL, NULL), 0);
+        assert_int_equal(mvcc_apply_put(w->store, &r, NULL), 0);
     }
     w->rev = mvcc_rev(w->store);
 }
@@ -375,7 +375,7 @@ static void test_plan_across_changes(void **state)
     many_init(&w);
     struct wire_range_req r = {.key = SLICE_LIT("/"), .range_end = SLICE_LIT("0")};
     struct mvcc_plan plan;
-    assert_int_equal(mvcc_plan_range(w.store, &r, &plan), 0);
+    assert_int_equal(world_plan(&w, &r, &plan), 0);
     struct buf body = BUF_INIT;
     uint8_t piece[1000];
     int err = ERR_AGAIN;
@@ -386,8 +386,8 @@ static void test_plan_across_changes(void **state)
         char b[32];
         struct wire_put_req p = {.key = many_key(i * 31 % (MANY + 50), b), .value = SLICE_LIT("n")};
         struct wire_delete_req d = {.key = many_key(MANY - i * 7 % MANY, b)};
-        assert_int_equal(i % 2 == 0 ? mvcc_apply_put(w.store, &p, NULL, NULL)
-                                    : mvcc_apply_delete(w.store, &d, NULL, NULL),
+        assert_int_equal(i % 2 == 0 ? mvcc_apply_put(w.store, &p, NULL)
+                                    : mvcc_apply_delete(w.store, &d, NULL),
                          0);
         if (i == 20) {
             assert_int_equal(mvcc_compact(w.store, mvcc_rev(w.store)), 0);

@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "mvcc/txn_read.h"
 
 static void on_event(void *arg, const struct mvcc_event *e)
 {
@@ -41,7 +40,6 @@ static void store_open(struct world *w)
                               .on_event = on_event,
                               .on_event_arg = w};
     w->store = mvcc_create(&mo);
-    w->values = mvcc_values_create(w->store);
 }
 
 void world_init(struct world *w, uint64_t seed)
@@ -60,7 +58,6 @@ void world_init_level(struct world *w, uint64_t seed, enum compat_version level)
 
 static void store_close(struct world *w)
 {
-    mvcc_values_destroy(w->values);
     mvcc_destroy(w->store);
     lessor_destroy(w->lessor);
     assert_int_equal(fake_backend_refs(w->backend), 0);
@@ -135,34 +132,30 @@ bool kv_equals_change(const struct wire_kv *kv, const struct change *c)
 
 /* ---- operations ---- */
 
-static void fetch_into(struct world *w, struct mvcc_values *values)
+/* Returns whether a step with the result `err` must be followed by another, and runs its fetch. */
+static bool step_continues(struct world *w, struct mvcc_fetch *fetch, int err)
 {
-    assert_true(mvcc_values_missing_count(values) > 0);
-    w->fetches++;
-    struct mvcc_fetch *f = mvcc_fetch_create(values);
-    struct backend_view *v = backend_view_acquire(w->backend);
-    assert_int_equal(mvcc_fetch_run(f, v), 0);
-    backend_view_release(v);
-    mvcc_fetch_finish(f, values);
+    assert_int_equal(fake_backend_refs(w->backend), 0);
+    if (err == ERR_COLD) {
+        struct backend_view *v = backend_view_acquire(w->backend);
+        assert_int_equal(mvcc_fetch_run(fetch, v), 0);
+        backend_view_release(v);
+        w->fetches++;
+    }
+    return err == ERR_AGAIN || err == ERR_COLD;
 }
 
-void world_fetch(struct world *w)
+bool world_write_continues(struct world *w, int err)
 {
-    fetch_into(w, w->values);
-}
-
-/* Returns whether the write is incomplete. If so, checks that readers cannot see any of it. */
-static bool check_partial_write(struct world *w, int err)
-{
-    assert_int_equal(err == ERR_AGAIN, mvcc_write_is_suspended(w->store));
-    if (err != ERR_AGAIN) {
+    assert_int_equal(err == ERR_AGAIN || err == ERR_COLD, mvcc_write_is_suspended(w->store));
+    if (!mvcc_write_is_suspended(w->store)) {
         return false;
     }
     const struct change *found[WORLD_KEYS];
     int64_t rev = mvcc_rev(w->store);
     struct wire_range_req all = {.key = SLICE_LIT("\0"), .range_end = SLICE_LIT("\0")};
     struct mvcc_plan plan;
-    assert_int_equal(mvcc_plan_range(w->store, &all, &plan), 0);
+    assert_int_equal(world_plan(w, &all, &plan), 0);
     assert_int_equal(plan.header_rev, rev);
     assert_true(w->changes_len == 0 || rev == w->rev);
     assert_true(w->changes_len == 0 ||
@@ -173,74 +166,57 @@ static bool check_partial_write(struct world *w, int err)
     if (w->on_write_step != NULL) {
         w->on_write_step(w);
     }
-    return true;
+    return step_continues(w, mvcc_write_fetch(w->store), err);
 }
 
 int world_put(struct world *w, const struct wire_put_req *req)
 {
-    int err = mvcc_prefetch_put(w->store, req, true, w->values);
-    while (err == ERR_COLD) {
-        world_fetch(w);
-        err = mvcc_prefetch_put(w->store, req, true, w->values);
-    }
-    assert_int_equal(err, 0);
+    int err;
     buf_clear(&w->body);
-    err = mvcc_apply_put(w->store, req, w->values, &w->body);
-    mvcc_values_clear(w->values);
+    do {
+        err = mvcc_apply_put(w->store, req, &w->body);
+    } while (world_write_continues(w, err));
     return err;
 }
 
 int world_delete(struct world *w, const struct wire_delete_req *req)
 {
-    int err = mvcc_prefetch_delete(w->store, req, true, w->values);
-    while (err == ERR_COLD) {
-        world_fetch(w);
-        err = mvcc_prefetch_delete(w->store, req, true, w->values);
-    }
-    assert_int_equal(err, 0);
+    int err;
     buf_clear(&w->body);
     do {
-        err = mvcc_apply_delete(w->store, req, w->values, &w->body);
-    } while (check_partial_write(w, err));
-    mvcc_values_clear(w->values);
+        err = mvcc_apply_delete(w->store, req, &w->body);
+    } while (world_write_continues(w, err));
     return err;
 }
 
 /* Runs the txn again, a few keys per step. The result must be identical. */
-static void check_incremental_txn(struct world *w, const struct wire_txn_req *req, int want_err,
-                                  int64_t want_rev)
+static void check_incremental_txn(struct world *w, const struct wire_txn_req *req, int want_err)
 {
     struct buf body = BUF_INIT;
-    struct mvcc_txn_read *t = mvcc_txn_read_begin(w->store, req, &body);
-    int err = ERR_AGAIN;
-    while (err == ERR_AGAIN || err == ERR_COLD) {
-        err = mvcc_txn_read_step(t, 1 + prng_below(&w->prng, 4));
-        if (err == ERR_COLD) {
-            fetch_into(w, mvcc_txn_read_values(t));
-        }
-    }
+    struct mvcc_fetch fetch = {0};
+    struct mvcc_txn *t = mvcc_txn_read_create(w->store, req, &body);
+    int err;
+    do {
+        err = mvcc_txn_read_step(t, &fetch, 1 + prng_below(&w->prng, 4));
+    } while (step_continues(w, &fetch, err));
     assert_int_equal(err, want_err);
-    assert_true(err != 0 || mvcc_txn_read_rev(t) == want_rev);
     assert_true(err != 0 || slice_equal(buf_slice(&body), buf_slice(&w->body)));
-    mvcc_txn_read_end(t);
+    mvcc_txn_destroy(t);
     buf_deinit(&body);
 }
 
 int world_txn(struct world *w, const struct wire_txn_req *req, int64_t *out_rev)
 {
-    int err = mvcc_prefetch_txn(w->store, req, true, w->values);
-    while (err == ERR_COLD) {
-        world_fetch(w);
-        err = mvcc_prefetch_txn(w->store, req, true, w->values);
-    }
-    assert_int_equal(err, 0);
+    int err;
     buf_clear(&w->body);
     do {
-        err = mvcc_apply_txn(w->store, req, w->values, &w->body, out_rev);
-    } while (check_partial_write(w, err));
-    mvcc_values_clear(w->values);
+        err = mvcc_apply_txn(w->store, req, &w->body);
+    } while (world_write_continues(w, err));
+    if (err == 0) {
+        *out_rev = mvcc_rev(w->store);
+    }
     if (mvcc_txn_is_read_only(req)) {
-        check_incremental_txn(w, req, err, *out_rev);
+        check_incremental_txn(w, req, err);
     }
     return err;
 }
@@ -347,7 +323,7 @@ static void random_lease(struct world *w)
     int err;
     do {
         err = mvcc_apply_lease_revoke(w->store, id);
-    } while (check_partial_write(w, err));
+    } while (world_write_continues(w, err));
     assert_int_equal(err, 0);
     for (size_t i = 0; i < n; i++) {
         model_add(w, main, &sub, keys[i], true, "", 0);
@@ -487,16 +463,10 @@ int world_plan(struct world *w, const struct wire_range_req *req, struct mvcc_pl
     if (err != 0) {
         return err;
     }
-    while ((err = mvcc_plan_build(plan, 1 + prng_below(&w->prng, 9))) == ERR_AGAIN) {
-    }
-    if (err == 0 && plan->needs_values) {
-        while ((err = mvcc_plan_values(plan, w->values)) == ERR_COLD) {
-            world_fetch(w);
-        }
-        assert_int_equal(err, 0);
-        err = mvcc_plan_sort_values(plan, w->values);
-        mvcc_values_clear(w->values);
-    }
+    struct mvcc_fetch fetch = {0};
+    do {
+        err = mvcc_plan_build(plan, &fetch, 1 + prng_below(&w->prng, 9));
+    } while (step_continues(w, &fetch, err));
     return err;
 }
 

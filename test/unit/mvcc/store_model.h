@@ -38,7 +38,6 @@ struct world {
     struct lessor *lessor;
     const struct compat_state *level;
     struct mvcc_store *store;
-    struct mvcc_values *values;
     struct prng prng;
     struct change *changes;
     size_t changes_len;
@@ -78,7 +77,7 @@ bool kv_equals_change(const struct wire_kv *kv, const struct change *c);
 
 /* ---- operations ---- */
 
-/* Applies a Put to the store (not the model), after fetching the uncached values that it needs.
+/* Applies a Put to the store (not the model), and fetches the uncached values that it needs.
  * Returns the client's error. The response is in `w->body`. */
 int world_put(struct world *w, const struct wire_put_req *req);
 /* Like world_put, for a DeleteRange. */
@@ -86,8 +85,9 @@ int world_delete(struct world *w, const struct wire_delete_req *req);
 /* Like world_put, for a Txn. A read-only txn is also run incrementally, and the results are
  * compared. */
 int world_txn(struct world *w, const struct wire_txn_req *req, int64_t *out_rev);
-/* Reads the values that `w->values` lists as missing. */
-void world_fetch(struct world *w);
+/* Returns whether a write whose step returned `err` is incomplete. If so, checks that readers cannot
+ * see any of it, and runs its fetch. */
+bool world_write_continues(struct world *w, int err);
 /* Applies a random put, delete or lease operation to the store and the model, and checks the
  * response. */
 void world_random_step(struct world *w);

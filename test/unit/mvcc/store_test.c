@@ -3,7 +3,6 @@
  * Tests of the store: random puts, deletes and leases compared with the model, with restarts and
  * uncached values.
  */
-#include "mvcc/txn_read.h"
 #include "store_model.h"
 
 #include <string.h>
@@ -83,7 +82,7 @@ static void test_random_uncached(void **state)
     }
 }
 
-/* A write that needs an uncached value and was not prefetched returns ERR_COLD and changes
+/* A write that needs an uncached value returns ERR_COLD and changes
  * nothing. */
 static void test_cache_miss_has_no_effect(void **state)
 {
@@ -95,13 +94,12 @@ static void test_cache_miss_has_no_effect(void **state)
     fake_backend_uncached_set(w.backend, 100, 2, 0);
     put.prev_kv = true;
     struct buf body = BUF_INIT;
-    assert_int_equal(mvcc_apply_put(w.store, &put, NULL, &body), ERR_COLD);
+    assert_int_equal(mvcc_apply_put(w.store, &put, &body), ERR_COLD);
     assert_int_equal(mvcc_rev(w.store), 2);
     assert_int_equal(body.len, 0);
     mvcc_check(w.store);
     /* If no client waits for the response, the previous value is not needed. */
-    assert_int_equal(mvcc_prefetch_put(w.store, &put, false, w.values), 0);
-    assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), 0);
+    assert_int_equal(mvcc_apply_put(w.store, &put, NULL), 0);
     assert_int_equal(mvcc_rev(w.store), 3);
     world_deinit(&w);
 }
@@ -215,15 +213,16 @@ static void compaction_waits_for_the_historical_reads_of_a_txn(void **state)
                           .range = {.key = world_key(0), .range_end = world_key(4), .revision = 5}};
     const struct wire_txn_req req = {
         .compares = &all_exist, .compare_count = 1, .success = &old, .success_count = 1};
-    struct mvcc_txn_read *t = mvcc_txn_read_begin(w.store, &req, &body);
-    assert_int_equal(mvcc_txn_read_step(t, 1), ERR_AGAIN);
+    struct mvcc_fetch fetch = {0};
+    struct mvcc_txn *t = mvcc_txn_read_create(w.store, &req, &body);
+    assert_int_equal(mvcc_txn_read_step(t, &fetch, 1), ERR_AGAIN);
     assert_int_equal(mvcc_compact(w.store, 9), 0);
     world_compact_hash(&w);
     for (int i = 0; i < 10; i++) {
         (void)mvcc_compact_step(w.store, 100, NULL);
     }
-    assert_int_equal(mvcc_txn_read_step(t, 1000), 0);
-    mvcc_txn_read_end(t);
+    assert_int_equal(mvcc_txn_read_step(t, &fetch, 1000), 0);
+    mvcc_txn_destroy(t);
     struct wire_txn_resp resp;
     assert_int_equal(wire_txn_resp_decode(buf_slice(&body), &w.arena, &resp), 0);
     assert_int_equal(resp.responses[0].range.kv_count, 4);

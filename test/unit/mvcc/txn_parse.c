@@ -44,6 +44,7 @@ static void parse_op(struct arena *a, struct wire_op *op, const char **p)
     case 'r':
         op->kind = WIRE_OP_RANGE;
         op->range.key = parse_key(p);
+        op->range.range_end = parse_range_end(p);
         break;
     case 'd':
         op->kind = WIRE_OP_DELETE;

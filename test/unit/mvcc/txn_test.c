@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "mvcc/internal.h"
 #include "txn_parse.h"
 
 /* ---- compares ---- */
@@ -195,7 +196,7 @@ static void test_precheck_order_by_version(void **state)
         assert_int_equal(world_txn(&w, &t, &rev), rows[i].key_and_lease);
         /* A standalone put checks the lease first in every version. */
         put.lease = 9;
-        assert_int_equal(mvcc_apply_put(w.store, &put, NULL, NULL), ERR_RPC_LEASE_NOT_FOUND);
+        assert_int_equal(mvcc_apply_put(w.store, &put, NULL), ERR_RPC_LEASE_NOT_FOUND);
         world_deinit(&w);
     }
 }
@@ -227,7 +228,7 @@ static void test_keys_only_lease(void **state)
     world_deinit(&w);
 }
 
-/* A delete with range_end "\0" bypasses the overlap check, so a put with ignore_value can find its
+/* A delete with range_end "\0" bypasses etcd's overlap check, so a put with ignore_value can find its
  * key missing. etcd panics; Cairn stores an empty value. */
 static void test_ignore_value_of_deleted(void **state)
 {
@@ -342,6 +343,16 @@ static void test_response_size_estimate(void **state)
     world_deinit(&w);
 }
 
+/* Applies a Txn, or the rest of it, for which no client waits. */
+static int apply_unanswered(struct world *w, const struct wire_txn_req *t)
+{
+    int err;
+    do {
+        err = mvcc_apply_txn(w->store, t, NULL);
+    } while (world_write_continues(w, err));
+    return err;
+}
+
 static void test_apply_without_response(void **state)
 {
     (void)state;
@@ -353,18 +364,137 @@ static void test_apply_without_response(void **state)
     fake_backend_uncached_set(w.backend, 100, 2, 1);
     struct wire_txn_req *t = txn_make(&a, "ra da pb t[rb|]", "");
     t->success[1].del.prev_kv = true;
-    int64_t rev;
-    assert_int_equal(mvcc_prefetch_txn(w.store, t, true, w.values), ERR_COLD);
-    assert_int_equal(mvcc_prefetch_txn(w.store, t, false, w.values), 0);
-    assert_int_equal(mvcc_apply_txn(w.store, t, w.values, NULL, &rev), 0);
-    assert_int_equal(rev, 3);
+    assert_int_equal(apply_unanswered(&w, t), 0);
+    assert_int_equal(mvcc_rev(w.store), 3);
+    assert_int_equal(w.fetches, 0);
     /* Ranges are prechecked even without a response (peer-protocol 4.11; compatibility version
      * 3.7). */
     t = txn_make(&a, "ra pb", "");
     t->success[0].range.revision = 9;
-    assert_int_equal(mvcc_apply_txn(w.store, t, w.values, NULL, &rev), ERR_RPC_FUTURE_REV);
-    mvcc_values_clear(w.values);
+    assert_int_equal(apply_unanswered(&w, t), ERR_RPC_FUTURE_REV);
     arena_deinit(&a);
+    world_deinit(&w);
+}
+
+/* ---- uncached values, steps and memory ---- */
+
+/* The put moves "a" behind "b", so the state before the Txn does not show that "b" is needed. */
+static void test_write_changes_which_value_is_read(void **state)
+{
+    (void)state;
+    struct world w;
+    struct wire_txn_resp resp;
+    int64_t rev;
+    world_init(&w, 1);
+    put(&w, "c", "1", 0);
+    put(&w, "a", "2", 0);
+    put(&w, "b", "3", 0);
+    fake_backend_uncached_set(w.backend, 100, 4, 1);
+    struct wire_txn_req *t = txn_make(&w.arena, "pa ra-z", "");
+    t->success[1].range.limit = 1;
+    t->success[1].range.sort_target = WIRE_SORT_MOD;
+    assert_int_equal(world_txn(&w, t, &rev), 0);
+    assert_int_equal(wire_txn_resp_decode(buf_slice(&w.body), &w.arena, &resp), 0);
+    assert_true(slice_equal_cstr(resp.responses[1].range.kvs[0].value, "3"));
+    world_deinit(&w);
+}
+
+/* Writes `count` uncached keys between "k" and "l", with values of 1,000 bytes. */
+static void world_init_filled(struct world *w, int count)
+{
+    char key[16], value[1001];
+    world_init(w, 1);
+    for (int i = 0; i < count; i++) {
+        (void)snprintf(key, sizeof(key), "k%05d", i);
+        (void)snprintf(value, sizeof(value), "%01000d", count - i);
+        put(w, key, value, 0);
+    }
+    fake_backend_uncached_set(w->backend, 100, mvcc_rev(w->store), 1);
+}
+
+/* After each step in turn, the client leaves, or a snapshot replaces the store. */
+static void test_interrupted_write(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 24; i++) {
+        struct world w;
+        world_init_filled(&w, 10);
+        struct wire_txn_req *t = txn_make(&w.arena, "pa t[rk-l dk-l|] pb", "");
+        t->success[1].txn->success[1].del.prev_kv = true;
+        for (int step = 0; step <= i / 2; step++) {
+            assert_true(world_write_continues(&w, mvcc_apply_txn(w.store, t, &w.body)));
+        }
+        assert_false(mvcc_has_holds(w.store));
+        if (i % 2 == 0) {
+            buf_deinit(&w.body);
+            assert_int_equal(apply_unanswered(&w, t), 0);
+            assert_int_equal(mvcc_key_count(w.store), 2);
+            assert_int_equal(w.body.len, 0);
+        }
+        world_deinit(&w);
+    }
+}
+
+static void test_dropped_response_keeps_the_effect(void **state)
+{
+    (void)state;
+    struct world w;
+    world_init_filled(&w, 100);
+    w.store->opts.request_memory_max = 50000;
+    assert_int_equal(run(&w, "pa t[rk-l|] pb"), ERR_RPC_RESPONSE_DROPPED);
+    assert_int_equal(mvcc_key_count(w.store), 102);
+    struct wire_delete_req del = {SLICE_LIT("k"), SLICE_LIT("l"), .prev_kv = true};
+    assert_int_equal(world_delete(&w, &del), ERR_RPC_RESPONSE_DROPPED);
+    assert_int_equal(mvcc_key_count(w.store), 2);
+    assert_int_equal(w.fetches, 0);
+    assert_int_equal(run(&w, "pa ra-z"), 0);
+    world_deinit(&w);
+}
+
+static void test_reads_share_their_memory(void **state)
+{
+    (void)state;
+    struct world w;
+    struct buf body = BUF_INIT;
+    struct mvcc_fetch fetch = {0};
+    struct mvcc_plan plan;
+    world_init_filled(&w, 1000);
+    w.store->opts.request_memory_max = 500000;
+    struct wire_range_req sorted = {SLICE_LIT("k"), SLICE_LIT("l"), .sort_order = WIRE_SORT_ASCEND,
+                                    .sort_target = WIRE_SORT_VALUE};
+    assert_int_equal(world_plan(&w, &sorted, &plan), ERR_RPC_RESPONSE_NEEDS_MEMORY);
+    struct wire_txn_req *t = txn_make(&w.arena, "rk-l", "");
+    t->success[0].range.limit = sorted.limit = 200;
+    struct mvcc_txn *other = mvcc_txn_read_create(w.store, t, &body);
+    assert_int_equal(mvcc_txn_read_step(other, &fetch, MVCC_STEP_WORK), ERR_COLD);
+    assert_int_equal(world_plan(&w, &sorted, &plan), ERR_RPC_TOO_MANY_REQUESTS);
+    mvcc_txn_destroy(other);
+    assert_int_equal(world_plan(&w, &sorted, &plan), 0); /* a sort keeps only `limit` rows */
+    assert_int_equal(plan.items[0].main, mvcc_rev(w.store));
+    mvcc_plan_end(&plan);
+    mvcc_fetch_clear(&fetch);
+    buf_deinit(&body);
+    world_deinit(&w);
+}
+
+/* An etcd member can propose a Txn that no estimate has seen. */
+static void test_repeated_deletes_take_linear_work_in_steps(void **state)
+{
+    (void)state;
+    enum { KEYS = 5000, DELETES = 1000 };
+    struct world w;
+    world_init_filled(&w, KEYS);
+    w.store->opts.write_keys = 1000;
+    struct wire_txn_req *t = txn_make(&w.arena, "t[dk-l|]", "");
+    struct wire_op *ops = arena_alloc(&w.arena, DELETES * sizeof(*ops));
+    for (size_t i = 0; i < DELETES; i++) {
+        ops[i] = t->success[0];
+    }
+    t->success = ops;
+    t->success_count = DELETES;
+    assert_int_equal(apply_unanswered(&w, t), 0);
+    assert_int_equal(mvcc_key_count(w.store), 0);
+    assert_in_range(w.partial_writes, KEYS / 1000, 2 * KEYS / 1000);
     world_deinit(&w);
 }
 
@@ -381,7 +511,7 @@ static int64_t now_rev(const struct expect *e)
     return e->sub > 0 ? e->before + 1 : e->before;
 }
 
-static struct wire_kv kv_of(const struct change *c)
+static struct wire_kv change_kv(const struct change *c)
 {
     return (struct wire_kv){world_key(c->key), c->create_rev,        c->main,
                             c->version,        slice_cstr(c->value), c->lease};
@@ -434,7 +564,7 @@ static void expect_range(struct expect *e, const struct wire_range_req *r,
     bool keeps_lease = e->w->level->rules->keys_only_keeps_lease ||
                        r->sort_target == WIRE_SORT_VALUE || !r->keys_only;
     for (size_t i = 0; i < out->kv_count; i++) {
-        out->kvs[i] = kv_of(found[i]);
+        out->kvs[i] = change_kv(found[i]);
         out->kvs[i].value = r->keys_only ? SLICE_NULL : out->kvs[i].value;
         out->kvs[i].lease = keeps_lease ? out->kvs[i].lease : 0;
     }
@@ -455,7 +585,7 @@ static void expect_put(struct expect *e, const struct wire_put_req *r, struct wi
     if (out->has_prev_kv) {
         struct change *copy = arena_alloc(&e->w->arena, sizeof(*copy));
         *copy = *old;
-        out->prev_kv = kv_of(copy);
+        out->prev_kv = change_kv(copy);
     }
     model_add(e->w, e->before + 1, &e->sub, key, false, value, r->lease);
 }
@@ -474,7 +604,7 @@ static void expect_delete(struct expect *e, const struct wire_delete_req *r,
     for (size_t i = 0; i < n; i++) {
         copies[i] = *found[i];
         if (r->prev_kv) {
-            out->prev_kvs[out->prev_kv_count++] = kv_of(&copies[i]);
+            out->prev_kvs[out->prev_kv_count++] = change_kv(&copies[i]);
         }
     }
     for (size_t i = 0; i < n; i++) {
@@ -672,6 +802,7 @@ static void test_random_matches_model(void **state)
         world_init_level(&w, seed, COMPAT_3_5 + seed % 3);
         for (int n = 0; n < 120; n++) {
             fake_backend_uncached_set(w.backend, (unsigned)(seed % 4) * 33, w.rev - 4, seed);
+            w.store->opts.write_keys = 1u << (n % 8);
             one_random(&w, &a, &ran, &rejected);
             if (n % 40 == 39) {
                 world_check(&w);
@@ -694,6 +825,11 @@ int main(void)
         cmocka_unit_test(test_response_size_estimate),
         cmocka_unit_test(test_cost_covers_all_scans),
         cmocka_unit_test(test_apply_without_response),
+        cmocka_unit_test(test_write_changes_which_value_is_read),
+        cmocka_unit_test(test_interrupted_write),
+        cmocka_unit_test(test_dropped_response_keeps_the_effect),
+        cmocka_unit_test(test_reads_share_their_memory),
+        cmocka_unit_test(test_repeated_deletes_take_linear_work_in_steps),
         cmocka_unit_test(test_random_matches_model),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

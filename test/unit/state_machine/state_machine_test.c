@@ -145,14 +145,10 @@ static int64_t count_keys(struct fixture *f)
 {
     const struct wire_range_req range = {.key = SLICE_LIT("a"), .range_end = SLICE_LIT("\0")};
     struct mvcc_plan plan;
-    struct mvcc_values *values = NULL;
     assert_int_equal(mvcc_plan_begin(state_machine_store(f->machine), &range, &plan), 0);
-    assert_int_equal(state_machine_range_step(f->machine, &plan, &values), 0);
+    assert_int_equal(mvcc_plan_build(&plan, &(struct mvcc_fetch){0}, MVCC_STEP_WORK), 0);
     int64_t count = plan.count;
     mvcc_plan_end(&plan);
-    if (values != NULL) {
-        mvcc_values_destroy(values);
-    }
     return count;
 }
 

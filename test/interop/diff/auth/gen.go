@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"cairn.test/interop/diff/overlap"
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
@@ -221,7 +222,7 @@ func hasKey(r *pb.TxnRequest) bool {
 // comparableTxn omits nested transactions without any key. etcd proposes them for an anonymous
 // caller, and Cairn rejects them on purpose (docs/reference/differences.md).
 func (g *generator) comparableTxn() *pb.TxnRequest {
-	if r := g.txnRequest(0); hasKey(r) {
+	if r := g.txnRequest(0); hasKey(r) && !overlap.PutsAndDeletes(r) {
 		return r
 	}
 	return &pb.TxnRequest{}

@@ -1,0 +1,164 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The resources of one step of a request: work, memory and records.
+ *
+ * A step ends when it has used its work budget, or when it needs a record that is not cached. In
+ * that case it lists the record in the request's fetch, followed by hints: records that it will
+ * probably need next. A worker reads them, and the next step finds them there.
+ *
+ * Invariants:
+ * - I1: a step that follows a fetch starts at the fetch's first record, so it makes progress even
+ *   if nothing is ever cached.
+ * - I2: fetched records are kept for one step only.
+ */
+#include "base/array.h"
+#include "base/err.h"
+#include "base/thread_role.h"
+#include "mvcc/internal.h"
+
+enum {
+    FETCH_RECORDS_MAX = 256,
+    FETCH_BYTES_MAX = 512 << 10,         /* the first record may be larger */
+    MEMORY_GUARANTEED_BYTES = 128 << 10, /* per read, regardless of the other reads */
+};
+
+struct fetch_record {
+    struct backend_rev rev;
+    uint8_t *data; /* NULL until it has been read */
+    size_t len;
+};
+
+void step_begin(struct mvcc_store *s, struct mvcc_fetch *fetch, uint64_t work)
+{
+    assert_thread(THREAD_MAIN);
+    ensure(s->step.fetch == NULL);
+    s->step.fetch = fetch;
+    s->step.work_end = s->counts.work + work;
+}
+
+int step_end(struct mvcc_store *s, int err)
+{
+    if (err != ERR_COLD && s->step.fetch->len > 0) {
+        mvcc_fetch_clear(s->step.fetch);
+    }
+    ensure((err == ERR_COLD) == (s->step.fetch->len > 0));
+    s->step.fetch = NULL;
+    return err;
+}
+
+/* ---- memory ---- */
+
+int memory_charge(struct mvcc_store *s, uint64_t *charged, uint64_t bytes)
+{
+    uint64_t total = s->charged_bytes - *charged + bytes;
+    if (bytes > s->opts.request_memory_max) {
+        return ERR_RPC_RESPONSE_NEEDS_MEMORY;
+    }
+    /* A read can be repeated. A write cannot, so it does not lose its response to readers. */
+    bool is_write = s->step.fetch == &s->steps.fetch;
+    if (total > s->opts.request_memory_max && bytes > *charged && bytes > MEMORY_GUARANTEED_BYTES &&
+        !is_write) {
+        return ERR_RPC_TOO_MANY_REQUESTS;
+    }
+    s->charged_bytes = total;
+    *charged = bytes;
+    return 0;
+}
+
+/* ---- fetches ---- */
+
+bool fetch_add(struct mvcc_store *s, struct mvcc_item item)
+{
+    struct mvcc_fetch *f = s->step.fetch;
+    if (f->len > 0 && (f->len == FETCH_RECORDS_MAX || f->bytes + item.len > FETCH_BYTES_MAX)) {
+        return false;
+    }
+    ARRAY_RESERVE(f->records, f->len, f->cap, 1);
+    f->records[f->len++] = (struct fetch_record){.rev = {item.main, item.sub, false}};
+    f->bytes += item.len;
+    return true;
+}
+
+void fetch_add_key(struct mvcc_store *s, struct slice key, int64_t rev)
+{
+    struct keystate state;
+    if (keyindex_get(&s->index, key, rev, &state)) {
+        (void)fetch_add(s, item_of(&state));
+    }
+}
+
+void fetch_add_scan(struct mvcc_store *s, struct keyindex_iter *it, enum key_fields fields)
+{
+    struct keyview key;
+    struct keystate state;
+    for (int i = 0; i < FETCH_RECORDS_MAX && keyindex_iter_next_entry(it, &key); i++) {
+        if (keyview_state_at(&key, it->at, &state) && key_needs_record(&key, &state, fields) &&
+            !fetch_add(s, item_of(&state))) {
+            return;
+        }
+    }
+}
+
+int mvcc_fetch_run(struct mvcc_fetch *f, struct backend_view *view)
+{
+    assert_thread(THREAD_WORKER);
+    ensure(f->len > 0);
+    for (size_t i = 0; i < f->len; i++) {
+        struct fetch_record *r = &f->records[i];
+        struct backend_record record;
+        int err = backend_view_record_get(view, r->rev, &record);
+        if (err == 0) {
+            r->len = record.value.len;
+            r->data = memcpy(mem_alloc(r->len), record.value.data, r->len);
+            backend_record_release(&record);
+        } else if (i == 0) { /* a hint may be in the write buffer, or never be needed */
+            return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
+        }
+    }
+    return 0;
+}
+
+void mvcc_fetch_clear(struct mvcc_fetch *f)
+{
+    for (size_t i = 0; i < f->len; i++) {
+        mem_free(f->records[i].data);
+    }
+    mem_free(f->records);
+    *f = (struct mvcc_fetch){0};
+}
+
+/* ---- records ---- */
+
+int record_get(struct mvcc_store *s, struct mvcc_item item, struct backend_record *out)
+{
+    struct mvcc_fetch *f = s->step.fetch;
+    for (size_t i = 0; f != NULL && i < f->len; i++) {
+        const struct fetch_record *r = &f->records[i];
+        if (r->rev.main == item.main && r->rev.sub == item.sub && r->data != NULL) {
+            *out = (struct backend_record){.value = slice_make(r->data, r->len)};
+            return 0;
+        }
+    }
+    int err =
+        backend_record_get(s->opts.backend, (struct backend_rev){item.main, item.sub, false}, out);
+    if (err == ERR_COLD && f != NULL) {
+        mvcc_fetch_clear(f);
+        ensure(fetch_add(s, item));
+    }
+    return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
+}
+
+int record_decode(struct mvcc_store *s, const struct keystate *state, struct backend_record *out,
+                  struct wire_kv *out_kv)
+{
+    int err = record_get(s, item_of(state), out);
+    if (err != 0) {
+        return err;
+    }
+    s->counts.work += WORK_RECORD + state->len / WORK_READ_BYTES;
+    if (out->value.len != state->len || wire_kv_decode(out->value, out_kv) != 0) {
+        backend_record_release(out);
+        return ERR_CORRUPT;
+    }
+    return 0;
+}
