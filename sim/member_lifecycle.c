@@ -199,6 +199,7 @@ struct driver_config slot_driver_config(const struct run_slot *s)
         .quota_floor_bytes = o->is_compact_only,
         .wal_segment_bytes = o->wal_segment_bytes,
         .log_bytes_max = o->log_bytes_max,
+        .backlog_bytes_max = o->log_bytes_max / 4,
         .message_bytes_max = o->message_bytes_max,
         .pre_vote = o->pre_vote,
         .leader_priority_offset = o->has_priorities ? (int32_t)(s->index % 3) - 1 : 0,

@@ -46,7 +46,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                           .v2_json = buf_slice(&json),
                                           .entries = entries,
                                           .entry_count = count,
-                                          .applied_count = count,
+                                          .applied = UINT64_MAX,
                                           .schema = &schema,
                                           .stored = &stored};
     struct v2store out;

@@ -662,6 +662,7 @@ struct cluster *cluster_create(uint64_t seed)
                                          .applying_bytes_max = is_small ? 60 : 0,
                                          .uncommitted_bytes_max = is_small ? 200 : 0,
                                          .log_bytes_max = is_small ? 1000 : 0,
+                                         .backlog_bytes_max = is_small ? 100 : 0,
                                          .inflight_max = is_small ? 2 : 256,
                                          .inflight_bytes_max = is_small ? 100 : 0,
                                          .check_quorum = check_quorum,

@@ -82,7 +82,8 @@ static bool has_unapplied_conf_change(const struct raft *r)
 {
     ensure(r->log.applied <= r->log.committed);
     for (raft_index i = r->log.applied + 1; i <= r->log.committed; i++) {
-        if (raft_log_at(&r->log, i)->type != RAFT_ENTRY_NORMAL) {
+        if (i < r->log.mem_first ? i <= r->log.evicted_conf
+                                 : raft_log_at(&r->log, i)->type != RAFT_ENTRY_NORMAL) {
             return true;
         }
     }

@@ -41,7 +41,9 @@ static bool accept_leader(struct raft *r, const struct raft_message *m)
 
 int raft_on_append(struct raft *r, const struct raft_message *m)
 {
-    return accept_leader(r, m) ? handle_append(r, m) : 0;
+    /* Only entries that wait for the disk can fill the log this far. The leader sends again. */
+    bool is_full = raft_log_exceeds_backlog(&r->log, 2);
+    return accept_leader(r, m) && !is_full ? handle_append(r, m) : 0;
 }
 
 int raft_on_heartbeat(struct raft *r, const struct raft_message *m)

@@ -214,11 +214,30 @@ static bool read_is_valid(const struct raft *r, const struct raft_event *ev)
     return true;
 }
 
+/* Queues entries that this member has read for applying, in any role. */
+static int handle_own_read(struct raft *r, const struct raft_event *ev)
+{
+    bool is_stale = ev->read.lo <= r->log.base.index; /* a snapshot has replaced the log */
+    if (!is_stale && (ev->entry_count == 0 || !read_is_valid(r, ev))) {
+        return ERR_CORRUPT;
+    }
+    ensure(ev->entry_count <= ev->read.hi - ev->read.lo);
+    r->log.is_reading = false;
+    for (size_t i = 0; !is_stale && i < ev->entry_count; i++) {
+        raft_outbox_retain(&r->outbox, ev->entries[i].owner);
+        RAFT_VEC_PUSH(&r->outbox.committed, ev->entries[i]);
+    }
+    return 0;
+}
+
 int raft_on_entries_read(struct raft *r, const struct raft_event *ev)
 {
     raft_term prev_term;
     struct raft_progress *pr = raft_members_find(&r->tracker.members, ev->read.to);
     ensure(ev->read.lo < ev->read.hi);
+    if (ev->read.to == r->config.id) {
+        return handle_own_read(r, ev);
+    }
     if (r->role != RAFT_LEADER || r->term != ev->read.term || pr == NULL || !pr->is_reading) {
         return 0; /* stale result */
     }

@@ -13,7 +13,6 @@ static void reserve_capacity(struct raft_log *l, size_t count);
 static void truncate_from(struct raft_log *l, raft_index from);
 static void drop_front(struct raft_log *l);
 static void add_run(struct raft_log *l, raft_index first, raft_term term);
-static raft_index max_appliable(const struct raft_log *l, bool allow_unstable);
 static size_t run_at(const struct raft_log *l, raft_index index);
 
 void raft_log_init(struct raft_log *l, struct raft_entry_id base, size_t bytes_max,
@@ -158,6 +157,28 @@ bool raft_log_has_unstable(const struct raft_log *l)
     return l->unstable_first <= raft_log_last(l);
 }
 
+bool raft_log_exceeds_backlog(const struct raft_log *l, unsigned factor)
+{
+    return l->backlog_bytes_max != 0 && l->bytes > l->bytes_max + factor * l->backlog_bytes_max;
+}
+
+/* Waiting for the previous entries to be applied keeps only one read in memory. */
+bool raft_log_needs_read(const struct raft_log *l)
+{
+    return l->applied + 1 < l->mem_first && l->applied == l->applying &&
+           l->applied < l->committed && !l->is_reading && !l->has_snapshot;
+}
+
+void raft_log_load_outline(struct raft_log *l, const struct raft_entry *entries, size_t count,
+                           raft_index last)
+{
+    for (size_t i = 0; i < count; i++) {
+        add_run(l, entries[i].index, entries[i].term);
+        l->evicted_conf = entries[i].type != RAFT_ENTRY_NORMAL ? entries[i].index : l->evicted_conf;
+    }
+    l->mem_first = last + 1;
+}
+
 struct raft_entry *raft_log_reserve(struct raft_log *l, size_t count)
 {
     ensure(count > 0);
@@ -259,7 +280,7 @@ const struct raft_entry *raft_log_next_committed(const struct raft_log *l, bool 
         return NULL;
     }
     ensure(l->applying_bytes < l->applying_bytes_max);
-    *out_count = raft_log_limit(l, l->applying + 1, max_appliable(l, allow_unstable) + 1,
+    *out_count = raft_log_limit(l, l->applying + 1, raft_log_appliable(l, allow_unstable) + 1,
                                 l->applying_bytes_max - l->applying_bytes);
     return raft_log_at(l, l->applying + 1);
 }
@@ -268,8 +289,8 @@ bool raft_log_has_next_committed(const struct raft_log *l, bool allow_unstable)
 {
     ensure(l->applying <= l->committed);
     /* A pending snapshot must be installed before any entry is applied. */
-    return !l->applying_paused && !l->has_snapshot &&
-           l->applying < max_appliable(l, allow_unstable);
+    return !l->applying_paused && !l->has_snapshot && l->applying + 1 >= l->mem_first &&
+           l->applying < raft_log_appliable(l, allow_unstable);
 }
 
 void raft_log_accept_applying(struct raft_log *l, raft_index index, bool allow_unstable)
@@ -282,7 +303,7 @@ void raft_log_accept_applying(struct raft_log *l, raft_index index, bool allow_u
     l->applying = index;
     /* If the batch stopped early, the next entry did not fit into the limit. */
     l->applying_paused =
-        l->applying_bytes >= l->applying_bytes_max || index < max_appliable(l, allow_unstable);
+        l->applying_bytes >= l->applying_bytes_max || index < raft_log_appliable(l, allow_unstable);
 }
 
 uint64_t raft_log_applied_to(struct raft_log *l, raft_index index)
@@ -298,7 +319,9 @@ uint64_t raft_log_applied_to(struct raft_log *l, raft_index index)
     }
     l->applied = index;
     l->applying = l->applying > index ? l->applying : index;
-    l->applying_bytes -= encoded < l->applying_bytes ? encoded : l->applying_bytes;
+    /* `encoded` lacks evicted entries, so the count restarts whenever all entries are applied. */
+    bool has_remainder = index < l->applying && encoded < l->applying_bytes;
+    l->applying_bytes = has_remainder ? l->applying_bytes - encoded : 0;
     l->applying_paused = l->applying_bytes >= l->applying_bytes_max;
     raft_log_maybe_evict(l);
     return payload;
@@ -342,6 +365,7 @@ void raft_log_snapshot_installed(struct raft_log *l, raft_index index)
     if (l->has_snapshot && l->snapshot.meta.index == index) {
         l->has_snapshot = false;
         l->snapshot_is_written = false;
+        raft_log_maybe_evict(l);
     }
 }
 
@@ -369,8 +393,11 @@ void raft_log_compact_to(struct raft_log *l, raft_index index)
 void raft_log_maybe_evict(struct raft_log *l)
 {
     ensure(l->mem_first <= l->unstable_first);
-    while (l->bytes > l->bytes_max && l->len > 0 && l->mem_first <= l->applied &&
-           l->mem_first < l->unstable_first) {
+    while (l->bytes > l->bytes_max && l->mem_first < l->unstable_first && !l->has_snapshot &&
+           (l->mem_first <= l->applied || raft_log_exceeds_backlog(l, 1))) {
+        if (l->array[l->head].type != RAFT_ENTRY_NORMAL) {
+            l->evicted_conf = l->mem_first;
+        }
         drop_front(l);
     }
 }
@@ -384,7 +411,7 @@ void raft_log_check_order(const struct raft_log *l)
     ensure(l->applying <= l->committed);
     ensure(l->committed <= last);
     ensure(l->has_snapshot || l->base.index <= l->applied);
-    ensure(l->has_snapshot ? l->mem_first == l->base.index + 1 : l->mem_first - 1 <= l->applied);
+    ensure(!l->has_snapshot || l->mem_first == l->base.index + 1);
     ensure(l->mem_first <= l->unstable_first);
     ensure(l->unstable_first <= l->unwritten_first);
     ensure(l->unwritten_first <= last + 1);
@@ -444,8 +471,7 @@ static void reserve_capacity(struct raft_log *l, size_t count)
 static void truncate_from(struct raft_log *l, raft_index from)
 {
     ensure(from > l->committed);
-    ensure(from >= l->mem_first);
-    while (raft_log_last(l) >= from) {
+    while (l->len > 0 && raft_log_last(l) >= from) {
         struct raft_entry *e = raft_log_at(l, raft_log_last(l));
         l->bytes -= raft_entry_memory(e);
         if (l->len == 1 || e[-1].owner != e->owner) {
@@ -453,6 +479,7 @@ static void truncate_from(struct raft_log *l, raft_index from)
         }
         l->len--;
     }
+    l->mem_first = l->mem_first < from ? l->mem_first : from;
     while (l->run_count > 0 && l->runs[l->run_count - 1].first >= from) {
         l->run_count--;
     }
@@ -482,7 +509,7 @@ static void add_run(struct raft_log *l, raft_index first, raft_term term)
     l->runs[l->run_count++] = (struct raft_term_run){first, term};
 }
 
-static raft_index max_appliable(const struct raft_log *l, bool allow_unstable)
+raft_index raft_log_appliable(const struct raft_log *l, bool allow_unstable)
 {
     ensure(l->unstable_first > 0);
     if (allow_unstable || l->committed < l->unstable_first) {

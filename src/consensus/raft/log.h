@@ -15,7 +15,8 @@
  * end is reached, the entries move to its front, at an amortized cost of less than one move per
  * entry.
  *
- * Applied, durable entries are evicted when the log exceeds `bytes_max`. Their terms remain known:
+ * Durable entries are evicted: applied ones when the log exceeds `bytes_max`, and the others when
+ * it exceeds that by `backlog_bytes_max`. `mem_first` then passes `applied`. Terms remain known:
  * terms never decrease along a log, so they are stored as runs of (first index, term), at most one
  * per election.
  *
@@ -26,8 +27,7 @@
  * Invariants:
  * L1  base.index <= applied <= applying <= committed <= last. While a snapshot is pending, applied
  *     and applying may be below base.index.
- * L2  mem_first - 1 <= applied (<= base.index while a snapshot is pending), so all unapplied
- *     entries are in memory.
+ * L2  Nothing is evicted while a snapshot is pending.
  * L3  mem_first <= unstable_first <= unwritten_first <= last + 1.
  * L4  Indexes are contiguous, the runs match the entries, and `bytes` is their total size.
  */
@@ -53,6 +53,9 @@ struct raft_log {
     struct raft_entry_id base; /* last compacted entry */
     size_t bytes;              /* sum of raft_entry_memory() over the array */
     size_t bytes_max;
+    uint64_t backlog_bytes_max; /* 0 = unlimited */
+    raft_index evicted_conf;    /* no conf change after this index was evicted */
+    bool is_reading;            /* evicted entries are being read for applying */
 
     struct raft_term_run *runs; /* runs[0].first <= base.index + 1 */
     size_t run_count;
@@ -61,7 +64,7 @@ struct raft_log {
     raft_index committed;
     raft_index applying; /* last index returned in a Ready for applying */
     raft_index applied;
-    uint64_t applying_bytes; /* encoded size of (applied, applying] */
+    uint64_t applying_bytes; /* encoded size of (applied, applying]; inexact after eviction */
     uint64_t applying_bytes_max;
     bool applying_paused; /* true until more entries are reported applied */
 
@@ -109,9 +112,18 @@ raft_index raft_log_find_by_term(const struct raft_log *l, raft_index index, raf
 /* Returns how many entries of [lo, hi) fit into `bytes_max` encoded bytes; at least one unless the
  * range is empty. */
 size_t raft_log_limit(const struct raft_log *l, raft_index lo, raft_index hi, uint64_t bytes_max);
+/* Returns true if the log exceeds bytes_max by more than `factor` times backlog_bytes_max. */
+bool raft_log_exceeds_backlog(const struct raft_log *l, unsigned factor);
+/* Returns the last index that may be applied. */
+raft_index raft_log_appliable(const struct raft_log *l, bool allow_unstable);
+/* Returns true if the next entries to apply must be read from the WAL now. */
+bool raft_log_needs_read(const struct raft_log *l);
 /* Returns true if some entries are not durable yet. */
 bool raft_log_has_unstable(const struct raft_log *l);
 
+/* Fills an empty log with evicted entries up to `last`. See raft_boot.outline_last. */
+void raft_log_load_outline(struct raft_log *l, const struct raft_entry *entries, size_t count,
+                           raft_index last);
 /* Returns `count` slots after the last entry. The caller fills them, including index and term, and
  * calls raft_log_publish(). Invalidates earlier entry pointers. */
 struct raft_entry *raft_log_reserve(struct raft_log *l, size_t count);
@@ -150,7 +162,7 @@ void raft_log_snapshot_installed(struct raft_log *l, raft_index index);
 
 /* Discards the entries up to `index`, including their terms. They must be applied and durable. */
 void raft_log_compact_to(struct raft_log *l, raft_index index);
-/* Evicts applied, durable entries, oldest first, while the log exceeds bytes_max. */
+/* Evicts durable entries, oldest first, while the log exceeds its limits. */
 void raft_log_maybe_evict(struct raft_log *l);
 
 /* Asserts L1 to L3 in constant time. Runs for every Ready. */

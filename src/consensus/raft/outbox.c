@@ -12,6 +12,7 @@ void raft_outbox_deinit(struct raft_outbox *o)
     mem_free(o->snapshots.data);
     mem_free(o->reads.data);
     mem_free(o->log_reads.data);
+    mem_free(o->committed.data);
     mem_free(o->deferred_refs.data);
     *o = (struct raft_outbox){0};
 }
@@ -33,6 +34,7 @@ void raft_outbox_recycle(struct raft_outbox *o)
     o->snapshots.len = 0;
     o->reads.len = 0;
     o->log_reads.len = 0;
+    o->committed.len = 0;
     o->is_borrowed = false;
 }
 

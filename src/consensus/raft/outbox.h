@@ -44,6 +44,7 @@ struct raft_outbox {
     RAFT_VEC(struct raft_snapshot) snapshots;
     RAFT_VEC(struct raft_read_state) reads;
     RAFT_VEC(struct raft_log_read) log_reads;
+    RAFT_VEC(struct raft_entry) committed; /* read from the WAL for applying */
     RAFT_VEC(struct rcbuf *) deferred_refs;
     bool is_borrowed; /* a Ready points into the arrays */
 };

@@ -5,6 +5,7 @@
  */
 #include "raft/internal.h"
 
+#include "base/bytes.h"
 #include "base/thread_role.h"
 #include "base/limits.h"
 
@@ -45,23 +46,31 @@ static void init(struct raft *r, const struct raft_config *config, const struct 
     r->tracer = (struct raft_tracer){c->trace, c->trace_arg, r};
     prng_init(&r->prng, c->seed);
     raft_log_init(&r->log, boot->base, c->log_bytes_max, c->applying_bytes_max);
+    r->log.backlog_bytes_max = c->backlog_bytes_max;
     r->log.tracer = &r->tracer;
     r->log.outbox = &r->outbox;
     raft_tracker_init(&r->tracker, c->inflight_max, c->inflight_bytes_max);
     r->snapshot = boot->snapshot;
 }
 
+static raft_index boot_last(const struct raft_boot *boot)
+{
+    return boot->outline_last != 0 ? boot->outline_last : boot->base.index + boot->entry_count;
+}
+
 static void load_log(struct raft *r, const struct raft_boot *boot)
 {
     struct raft_log *l = &r->log;
-    if (boot->entry_count > 0) {
+    if (boot->outline_last != 0) {
+        raft_log_load_outline(l, boot->entries, boot->entry_count, boot->outline_last);
+    } else if (boot->entry_count > 0) {
         raft_log_append(l, boot->entries, boot->entry_count);
-        l->unstable_first = raft_log_last(l) + 1;
-        l->unwritten_first = l->unstable_first;
     }
+    l->unstable_first = raft_log_last(l) + 1; /* loaded entries are durable */
+    l->unwritten_first = l->unstable_first;
     r->term = boot->hard.term;
     r->vote = boot->hard.vote;
-    if (l->len > 0 && raft_log_last_id(l).term > r->term) {
+    if (boot->entry_count > 0 && raft_log_last_id(l).term > r->term) {
         /* A power failure lost the hard state that followed the first entries of this term. A vote
          * in that term would have been durable before those entries, so there was none. */
         r->term = raft_log_last_id(l).term;
@@ -70,7 +79,6 @@ static void load_log(struct raft *r, const struct raft_boot *boot)
     /* The commit index is saved lazily, but every applied entry was committed. */
     raft_log_commit_to(l, boot->hard.commit);
     raft_log_commit_to(l, boot->applied);
-    ensure(l->unstable_first == raft_log_last(l) + 1); /* loaded entries are durable */
     if (boot->applied > 0) {
         raft_log_applied_to(l, boot->applied);
     }
@@ -90,8 +98,7 @@ int raft_create(const struct raft_config *config, const struct raft_boot *boot,
     }
     struct raft *r = mem_zalloc(sizeof(*r));
     init(r, config, boot);
-    raft_index last = boot->base.index + boot->entry_count;
-    if (raft_members_restore(r, &boot->conf, last, &members) != RAFT_CHANGER_OK) {
+    if (raft_members_restore(r, &boot->conf, boot_last(boot), &members) != RAFT_CHANGER_OK) {
         raft_destroy(r);
         return ERR_CORRUPT;
     }
@@ -225,7 +232,31 @@ bool raft_has_ready(const struct raft *r)
            !hard_states_equal(&hard, &r->prev_hard) ||
            (r->log.has_snapshot && !r->log.snapshot_is_written) ||
            !raft_outbox_is_empty(&r->outbox) || r->log.unwritten_first <= raft_log_last(&r->log) ||
-           raft_log_has_next_committed(&r->log, r->config.apply_unstable);
+           raft_log_has_next_committed(&r->log, r->config.apply_unstable) ||
+           raft_log_needs_read(&r->log);
+}
+
+/* Returns the next entries to apply, or requests them from the WAL. */
+static void fill_committed(struct raft *r, struct raft_ready *out)
+{
+    struct raft_log *l = &r->log;
+    out->appliable = l->has_snapshot ? 0 : raft_log_appliable(l, r->config.apply_unstable);
+    out->committed = raft_log_next_committed(l, r->config.apply_unstable, &out->committed_count);
+    if (out->committed_count > 0) {
+        raft_log_accept_applying(l, l->applying + out->committed_count, r->config.apply_unstable);
+    } else if (r->outbox.committed.len > 0 && !l->has_snapshot) {
+        out->committed = r->outbox.committed.data;
+        out->committed_count = r->outbox.committed.len;
+        ensure(out->committed->index == l->applying + 1);
+        l->applying += out->committed_count;
+    } else if (raft_log_needs_read(l)) {
+        const struct raft_log_read read = {.to = r->config.id,
+                                           .lo = l->applied + 1,
+                                           .hi = u64_min(l->committed + 1, l->mem_first),
+                                           .bytes_max = r->config.msg_bytes_max};
+        raft_outbox_push_log_read(&r->outbox, &read);
+        l->is_reading = true;
+    }
 }
 
 void raft_ready(struct raft *r, struct raft_ready *out)
@@ -237,15 +268,9 @@ void raft_ready(struct raft *r, struct raft_ready *out)
     out->soft_changed = r->role != r->prev_role || r->leader != r->prev_leader;
     r->prev_role = r->role;
     r->prev_leader = r->leader;
-    out->committed =
-        raft_log_next_committed(&r->log, r->config.apply_unstable, &out->committed_count);
-    ensure(out->committed_count == 0 || out->committed->index == r->log.applying + 1);
+    fill_committed(r, out);
     raft_outbox_resolve(&r->outbox, out);
     fill_storage_write(r, out);
-    if (out->committed_count > 0) {
-        raft_log_accept_applying(&r->log, r->log.applying + out->committed_count,
-                                 r->config.apply_unstable);
-    }
 }
 
 void raft_set_snapshot(struct raft *r, const struct raft_snapshot *snapshot)
@@ -308,12 +333,14 @@ static int boot_validate(const struct raft_boot *boot)
     }
     for (size_t i = 0; i < boot->entry_count; i++) {
         const struct raft_entry *e = &boot->entries[i];
-        if (e->index != prev.index + 1 || e->term < prev.term || e->term > TERM_INDEX_MAX) {
+        raft_index index_max = i == 0 ? prev.index + 1 : boot_last(boot);
+        if (e->index <= prev.index || e->index > index_max || e->term < prev.term ||
+            e->term > TERM_INDEX_MAX) {
             return ERR_CORRUPT;
         }
         prev = (struct raft_entry_id){e->term, e->index};
     }
-    if (boot->hard.commit > prev.index || boot->applied > prev.index) {
+    if (boot->hard.commit > boot_last(boot) || boot->applied > boot_last(boot)) {
         return ERR_CORRUPT;
     }
     if (!raft_hard_state_is_empty(&boot->hard) && boot->hard.commit < boot->base.index &&
@@ -533,7 +560,9 @@ static void handle_applied(struct raft *r, raft_index index)
     ensure(index <= r->log.committed);
     uint64_t payload = raft_log_applied_to(&r->log, index);
     raft_maybe_auto_leave(r);
-    r->uncommitted_bytes -= payload < r->uncommitted_bytes ? payload : r->uncommitted_bytes;
+    /* `payload` lacks evicted entries, so the count restarts whenever all entries are applied. */
+    bool has_remainder = payload < r->uncommitted_bytes && index < raft_log_last(&r->log);
+    r->uncommitted_bytes = has_remainder ? r->uncommitted_bytes - payload : 0;
 }
 
 /* Fills in what the caller must persist and the acknowledgement for that write. */

@@ -16,7 +16,8 @@
  * order and steps RAFT_EV_APPLIED.
  *
  * The in-memory log is bounded by `log_bytes_max`, or an eighth of it in a single-member cluster.
- * Applied, durable entries are evicted oldest first and read back on demand (`log_reads`,
+ * Unapplied entries may use `backlog_bytes_max` more.
+ * Durable entries are evicted oldest first and read back on demand (`log_reads`,
  * RAFT_EV_ENTRIES_READ). After raft_log_compact(), followers that need them receive a snapshot.
  *
  * Invariants: the term and the commit index never decrease. A member votes once per term. It
@@ -26,8 +27,8 @@
  *
  * Ownership: entry payloads live in rcbufs, and raft takes its own references to those it keeps.
  * Events are borrowed for the call. Everything a Ready points to is valid until the next call that
- * takes a non-const raft; `committed` also survives raft_apply_conf_change(). `messages_synced`
- * contains no pointers and may be copied by value.
+ * takes a non-const raft; `committed` also survives raft_apply_conf_change() unless it was read
+ * from the WAL. `messages_synced` contains no pointers and may be copied by value.
  *
  * Limits: LIMIT_RAFT_LOG_BYTES, RAFT_MEMBERS_MAX, RAFT_CONTEXT_BYTES_MAX, RAFT_PENDING_READS_MAX,
  * config.inflight_max.
@@ -69,6 +70,7 @@ struct raft_config {
     /* Payload bytes that a leader has appended but not yet applied; 0 = unlimited. */
     uint64_t uncommitted_bytes_max;
     uint64_t log_bytes_max;      /* memory for the log; 0 = LIMIT_RAFT_LOG_BYTES */
+    uint64_t backlog_bytes_max;  /* additional memory for unapplied entries; 0 = unlimited */
     uint32_t inflight_max;       /* MsgApp in flight per follower; must be positive */
     uint64_t inflight_bytes_max; /* 0 = unlimited, otherwise >= msg_bytes_max */
     bool check_quorum;
@@ -98,6 +100,9 @@ struct raft_boot {
     /* from base.index + 1; raft takes its own references */
     const struct raft_entry *entries;
     size_t entry_count;
+    /* If not 0, the log ends at this index and starts out evicted. `entries` then needs to contain
+     * only the conf changes and the first entry of each term. Their payloads are not used. */
+    raft_index outline_last;
     raft_index applied;            /* >= base.index; 0 means base.index */
     struct raft_snapshot snapshot; /* newest snapshot to send; index 0 = none */
 };
@@ -126,14 +131,14 @@ enum raft_event_type {
     RAFT_EV_PEER_DOWN, /* member; its process appears to have exited (fast_election.c) */
 };
 
-/* Request to read evicted entries [lo, hi) from the WAL for follower `to`. The caller reads at
- * least one entry and stops at `bytes_max`. */
+/* Request to read evicted entries [lo, hi) from the WAL for follower `to`, or for applying if `to`
+ * is this member. The caller reads at least one entry and stops at `bytes_max`. */
 struct raft_log_read {
     uint64_t to;
     raft_index lo;
     raft_index hi;
     uint64_t bytes_max; /* encoded size; 0 = one entry */
-    raft_term term;     /* current term, to detect a stale result */
+    raft_term term;     /* current term, to detect a stale result; 0 for applying */
 };
 
 struct raft_event {
@@ -208,6 +213,7 @@ struct raft_ready {
 
     const struct raft_entry *committed; /* entries to apply, in order */
     size_t committed_count;
+    raft_index appliable; /* last committed, durable entry; 0 while a snapshot is pending */
 
     const struct raft_read_state *reads;
     size_t read_count;
@@ -235,7 +241,8 @@ MUST_USE int raft_bootstrap(struct raft *r, const struct raft_entry *entries, si
  *   ERR_MALFORMED  No correct member sends this message. Close the connection.
  *   ERR_CORRUPT    The local log conflicts with the leader's committed log, because a disk was
  *                  rolled back or lost data; see raft_log_conflict(). Also returned if entries read
- *                  from the WAL do not match the log. The member must stop. */
+ *                  from the WAL do not match the log, or are missing and needed for applying.
+ *                  The member must stop. */
 MUST_USE int raft_step(struct raft *r, const struct raft_event *ev);
 /* Returns the reason for the last ERR_DROPPED. */
 enum raft_drop_reason raft_drop_reason(const struct raft *r);
@@ -278,8 +285,8 @@ raft_index raft_log_first_index(const struct raft *r);
 raft_index raft_log_last_index(const struct raft *r);
 /* Looks up the term of entry `index`. Returns ERR_NOT_FOUND outside [first - 1, last]. */
 MUST_USE int raft_log_term(const struct raft *r, raft_index index, raft_term *out_term);
-/* Returns entries [lo, hi), or NULL if the range is empty or not entirely in memory. Unapplied
- * entries are always in memory. The pointer is valid until the next mutating call. */
+/* Returns entries [lo, hi), or NULL if the range is empty or not entirely in memory. The
+ * pointer is valid until the next mutating call. */
 const struct raft_entry *raft_log_entries(const struct raft *r, raft_index lo, raft_index hi);
 
 enum raft_progress_state {

@@ -1,14 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "replica/replica.h"
 
+#include "base/bytes.h"
 #include "base/thread_role.h"
 #include "replica/internal.h"
-
-enum { REPLICA_APPLYING_BYTES = 64 << 20 };
 
 static int create_raft(struct replica *r, const struct raft_boot *boot)
 {
     uint64_t message_max = r->config.message_bytes_max;
+    uint64_t backlog =
+        r->config.backlog_bytes_max == 0 ? REPLICA_BACKLOG_BYTES : r->config.backlog_bytes_max;
     struct raft_config rc = {
         .id = r->config.member_id,
         .election_ticks = r->config.election_ticks,
@@ -20,9 +21,11 @@ static int create_raft(struct replica *r, const struct raft_boot *boot)
         .check_quorum = true,
         .pre_vote = r->config.pre_vote,
         .offers_bound_proposals = true,
-        .applying_bytes_max = REPLICA_APPLYING_BYTES,
+        .applying_bytes_max = backlog / 2,
+        .backlog_bytes_max = backlog,
         .trace = replica_on_trace,
     };
+    rc.inflight_bytes_max = u64_max(backlog / 2, rc.msg_bytes_max);
     ensure(r->raft == NULL);
     return raft_create(&rc, boot, &r->raft);
 }
@@ -210,6 +213,7 @@ bool replica_ready(struct replica *r, struct replica_ready *out)
     *out = (struct replica_ready){
         .committed = ready.committed,
         .committed_count = ready.committed_count,
+        .appliable = ready.appliable,
         .reads = ready.reads,
         .read_count = ready.read_count,
         .log_reads = ready.log_reads,

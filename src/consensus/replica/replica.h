@@ -39,16 +39,19 @@ struct replica_config {
     uint64_t member_id;
     uint32_t heartbeat_ms; /* duration of one tick */
     uint32_t election_ticks;
-    uint64_t snapshot_count;    /* applied entries between Raft snapshots */
-    uint64_t snapshot_catchup;  /* entries kept before a snapshot for slow followers */
-    uint64_t raft_seed;         /* seeds the election timeouts of this run */
-    size_t log_bytes_max;       /* memory for the log; 0 = LIMIT_RAFT_LOG_BYTES */
+    uint64_t snapshot_count;   /* applied entries between Raft snapshots */
+    uint64_t snapshot_catchup; /* entries kept before a snapshot for slow followers */
+    uint64_t raft_seed;        /* seeds the election timeouts of this run */
+    size_t log_bytes_max;      /* memory for the log; 0 = LIMIT_RAFT_LOG_BYTES */
+    /* Memory for unapplied entries. Half of it may be in the apply queue, and half may be in flight
+     * to each follower. 0 = REPLICA_BACKLOG_BYTES. */
+    uint64_t backlog_bytes_max;
     uint64_t message_bytes_max; /* entry bytes per MsgApp; 0 = REPLICA_MESSAGE_BYTES */
     bool advance_ticks;         /* --initial-election-tick-advance */
     bool pre_vote;
 };
 
-enum { REPLICA_MESSAGE_BYTES = 1 << 20 };
+enum { REPLICA_MESSAGE_BYTES = 1 << 20, REPLICA_BACKLOG_BYTES = 256 << 20 };
 
 /* ---- work for the caller ---- */
 
@@ -152,6 +155,7 @@ void replica_campaign_if_sole_voter(struct replica *r);
 struct replica_ready {
     const struct raft_entry *committed; /* entries to apply, in order */
     size_t committed_count;
+    raft_index appliable; /* see raft_ready */
     const struct raft_read_state *reads;
     size_t read_count;
     const struct raft_log_read *log_reads; /* complete with replica_entries_read() */

@@ -2,7 +2,7 @@
  *
  * Reads records from consecutive WAL segments and verifies their rolling CRC. Private to wal.
  *
- * Startup reads hundreds of megabytes, so entries are not copied. The decoder reads
+ * Startup scans hundreds of megabytes, so records are not copied. The decoder reads
  * reference-counted chunks, and a record's data points into the current one. The data is valid
  * until the next call, or for as long as the caller holds a reference to `d->chunk`. A record that
  * crosses the end of a chunk is moved to the next chunk.

@@ -40,7 +40,9 @@ struct wal {
     size_t segment_count;
     size_t segment_cap;
     struct raft_entry_id start; /* snapshot at which the WAL was opened */
-    raft_index applied;         /* see wal_options */
+    raft_index applied;         /* see wal_options, also for the next two */
+    bool (*keep)(void *arg, const struct raft_entry *e);
+    void *keep_arg;
 
     struct buf metadata; /* encoded metadata record, repeated in every segment */
     struct raft_hard_state hard_state;

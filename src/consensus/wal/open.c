@@ -8,7 +8,7 @@
  * the last segment.
  *
  * Invariants:
- * O1  entries[k] has index start.index + 1 + k.
+ * O1  The replayed log has no gaps, and the contents include the first entry of each of its terms.
  * O2  Nothing is appended before the WAL has been read to its end.
  */
 #include <inttypes.h>
@@ -32,12 +32,30 @@ void wal_contents_init(struct wal_contents *c)
     *c = (struct wal_contents){.entries = NULL};
 }
 
-void wal_contents_truncate(struct wal_contents *c, size_t n)
+void wal_contents_truncate(struct wal_contents *c, raft_index last)
 {
-    while (c->count > n) {
-        ensure(c->count <= c->cap);
+    while (c->count > 0 && c->entries[c->count - 1].index > last) {
         rcbuf_unref(c->entries[--c->count].owner);
     }
+    c->last = c->last < last ? c->last : last;
+}
+
+void wal_contents_push(struct wal_contents *c, const struct raft_entry *e)
+{
+    ensure(e->index > c->last);
+    ARRAY_RESERVE(c->entries, c->count, c->cap, 64);
+    c->entries[c->count++] = *e;
+    c->last = e->index;
+    (void)rcbuf_ref(e->owner);
+}
+
+raft_term wal_contents_term(const struct wal_contents *c, raft_index index, raft_term snapshot_term)
+{
+    size_t i = c->count;
+    while (i > 0 && c->entries[i - 1].index > index) {
+        i--;
+    }
+    return i > 0 ? c->entries[i - 1].term : snapshot_term;
 }
 
 raft_index wal_contents_drop_stale(struct wal_contents *c, raft_term term)
@@ -45,7 +63,7 @@ raft_index wal_contents_drop_stale(struct wal_contents *c, raft_term term)
     for (size_t i = 0; i < c->count; i++) {
         raft_index index = c->entries[i].index;
         if (c->entries[i].term < term) {
-            wal_contents_truncate(c, i);
+            wal_contents_truncate(c, index - 1);
             return index;
         }
         term = c->entries[i].term;
@@ -204,6 +222,8 @@ int wal_open(const struct wal_options *opts, struct raft_entry_id snapshot, bool
     }
     struct wal *w = wal_new(opts, write ? WAL_MODE_REPLAY : WAL_MODE_READ);
     w->start = snapshot;
+    w->keep = opts->keep;
+    w->keep_arg = opts->keep_arg;
     w->segments = sources;
     w->segment_count = w->segment_cap = count;
     *out = w;
@@ -216,9 +236,8 @@ int wal_read_all(struct wal *w, struct wal_contents *out)
 {
     ensure(w->mode != WAL_MODE_APPEND);
     struct wal_decoder d;
-    struct wal_contents c;
+    struct wal_contents c = {.last = w->start.index};
     struct wal_record rec;
-    wal_contents_init(&c);
     wal_decoder_init(&d, w->segments, w->segment_count);
     int err;
     while ((err = wal_decoder_next(&d, &rec)) == 0) {
@@ -270,19 +289,25 @@ static int replay_entry(struct wal *w, struct wal_decoder *d, const struct wal_r
     if (e.index <= w->start.index) {
         return 0;
     }
-    uint64_t k = e.index - w->start.index - 1;
-    if (k > c->count) {
+    if (e.index - 1 > c->last) {
         buf_printf(&w->error,
                    "wal: slice bounds out of range, snapshot[Index: %" PRIu64 ", Term: %" PRIu64
-                   "], current entry[Index: %" PRIu64 ", Term: %" PRIu64 "], len(ents): %zu",
-                   w->start.index, w->start.term, e.index, e.term, c->count);
+                   "], current entry[Index: %" PRIu64 ", Term: %" PRIu64 "], len(ents): %" PRIu64,
+                   w->start.index, w->start.term, e.index, e.term, c->last - w->start.index);
         return ERR_GAP;
     }
-    wal_contents_truncate(c, (size_t)k);
-    ensure(c->count == k); /* O1 */
-    ARRAY_RESERVE(c->entries, c->count, c->cap, 256);
-    e.owner = e.data.len > 0 ? rcbuf_ref(d->chunk) : NULL;
-    c->entries[c->count++] = e;
+    wal_contents_truncate(c, e.index - 1);
+    c->payload_bytes += e.data.len;
+    if (w->keep == NULL || w->keep(w->keep_arg, &e)) {
+        /* A reference to the decoder's chunk would keep all of the chunk in memory. */
+        e.owner = e.data.len > 0 ? rcbuf_from(e.data) : NULL;
+        e.data.data = e.owner != NULL ? e.owner->data : e.data.data;
+        wal_contents_push(c, &e);
+        rcbuf_unref(e.owner);
+    } else if (c->count == 0 || c->entries[c->count - 1].term != e.term) {
+        wal_contents_push(c, &(struct raft_entry){.term = e.term, .index = e.index}); /* O1 */
+    }
+    c->last = e.index;
     return 0;
 }
 
@@ -352,7 +377,7 @@ static int replay_end(struct wal *w, struct wal_decoder *d, struct wal_contents 
     struct wal_remains remains;
     w->offset = d->valid_off;
     w->crc = d->crc;
-    int err = wal_remains_inspect(w, w->start.index + c->count, &remains);
+    int err = wal_remains_inspect(w, c->last, &remains);
     c->is_torn = remains.end > remains.start;
     c->may_lack_records = remains.has_records || wal_has_removed_records(w->disk, w->dir);
     if (err != 0 || w->mode == WAL_MODE_READ) {

@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Readers that run concurrently with the WAL thread: the newest snapshot record at startup, and
- * evicted entries for slow followers.
+ * evicted entries for slow followers and for applying.
  *
  * They open the segments separately, without locks, and read up to the last complete record. The
  * WAL may contain entries that a later leader overwrote. An entry is therefore only a candidate
  * until a later hard state commits it or the WAL ends. A later entry with the same or a lower index
- * discards it.
+ * discards it. The cursor remembers the result of this look-ahead, so that reading a long
+ * uncommitted tail in small parts does not scan it again for each part.
  *
  * Invariants:
  * R1  The candidates are contiguous from `lo`.
@@ -17,6 +18,7 @@
 #include <inttypes.h>
 
 #include "base/array.h"
+#include "base/bytes.h"
 #include "base/thread_role.h"
 #include "wal/internal.h"
 
@@ -131,6 +133,8 @@ struct range {
     size_t base;
     struct wal_contents *out;
     struct wal_cursor cursor; /* position after the last candidate */
+    raft_index previous;      /* index of the last entry record */
+    raft_index intact;        /* no entry up to this index was overwritten after the cursor */
     bool is_full;
     bool is_final;
 };
@@ -148,23 +152,23 @@ static void range_drop(struct range *r, size_t keep)
         ensure(r->bytes >= r->out->entries[i].data.len);
         r->bytes -= r->out->entries[i].data.len;
     }
-    wal_contents_truncate(r->out, r->base + keep);
+    wal_contents_truncate(r->out, r->lo + keep - 1);
     r->is_full = false;
     r->cursor.next_index = 0;
 }
 
 static void range_add(struct range *r, const struct wal_decoder *d, struct raft_entry e)
 {
-    struct wal_contents *c = r->out;
     ensure(e.index == range_next(r));
     ensure(!r->is_full);
-    ARRAY_RESERVE(c->entries, c->count, c->cap, 64);
-    e.owner = e.data.len > 0 ? rcbuf_ref(d->chunk) : NULL;
-    c->entries[c->count++] = e;
+    e.owner = e.data.len > 0 ? d->chunk : NULL;
+    wal_contents_push(r->out, &e);
     r->bytes += e.data.len;
     r->is_full = r->bytes >= r->max_bytes || range_next(r) == r->hi;
     r->cursor = (struct wal_cursor){d->sources[d->source_index].name.seq, d->valid_off, d->crc,
-                                    e.index + 1};
+                                    e.index + 1, r->cursor.final_index};
+    r->intact = r->hi - 1;
+    r->is_final = r->is_full && e.index <= r->cursor.final_index;
 }
 
 static int range_entry(struct range *r, const struct wal_decoder *d, struct slice data)
@@ -174,6 +178,10 @@ static int range_entry(struct range *r, const struct wal_decoder *d, struct slic
     if (err != 0) {
         return err;
     }
+    if (e.index <= r->previous) {
+        r->intact = u64_min(r->intact, e.index - 1);
+    }
+    r->previous = e.index;
     if (e.index < r->lo) {
         range_drop(r, 0); /* a later leader overwrote the log from before `lo` */
         return 0;
@@ -200,6 +208,7 @@ static int range_record(struct range *r, const struct wal_decoder *d, const stru
     int err = raftpb_hard_state_decode(rec->data, &hs);
     if (err == 0 && r->is_full && hs.commit + 1 >= range_next(r)) {
         r->is_final = true;
+        r->cursor.final_index = u64_min(r->intact, hs.commit);
     }
     return err;
 }
@@ -243,6 +252,9 @@ static int range_scan(struct range *r, struct wal_decoder *d)
     if (err != 0 && !is_end) {
         return err;
     }
+    if (is_end) {
+        r->cursor.final_index = u64_min(r->intact, r->previous);
+    }
     if (range_next(r) == r->lo) {
         return err == ERR_END || err == 0 ? ERR_NOT_FOUND : err;
     }
@@ -263,7 +275,7 @@ int wal_read_range(const struct wal_options *opts, raft_index lo, raft_index hi,
                    struct wal_cursor *cursor, struct wal_contents *out)
 {
     assert_thread(THREAD_WORKER);
-    ensure(lo < hi);
+    ensure(out->last < lo && lo < hi);
     struct wal_names names;
     struct wal_source *src;
     size_t count;
@@ -287,6 +299,7 @@ int wal_read_range(const struct wal_options *opts, raft_index lo, raft_index hi,
     wal_decoder_init(&d, src, count);
     if (is_seek && cursor->offset <= src[0].size) {
         wal_decoder_seek(&d, cursor->offset, cursor->crc);
+        r.cursor.final_index = cursor->final_index;
     }
     err = range_scan(&r, &d);
     err = is_purged(opts, src[0].name) ? ERR_NOT_FOUND : err;
@@ -296,7 +309,7 @@ int wal_read_range(const struct wal_options *opts, raft_index lo, raft_index hi,
     wal_decoder_deinit(&d);
     wal_sources_close(src, count);
     if (err != 0) {
-        wal_contents_truncate(out, r.base);
+        wal_contents_truncate(out, lo - 1);
     } else if (cursor != NULL) {
         *cursor = r.cursor;
     }

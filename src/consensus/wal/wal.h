@@ -43,6 +43,10 @@ struct wal_options {
     bool zero_segments; /* also zero-fill new segments, which speeds up later syncs */
     bool marks_syncs;   /* write sync marks (record.h), which etcd does not */
     raft_index applied; /* for opening: an entry that is known to have been synced; 0: none */
+    /* For opening: selects the entries to keep in memory (struct wal_contents). It sees every entry
+     * after the snapshot, also those that are overwritten later. NULL keeps the whole log. */
+    bool (*keep)(void *arg, const struct raft_entry *e);
+    void *keep_arg;
     /* With zero_segments, recycle the oldest segment if there are more than this; 0 = never. */
     unsigned max_segments;
     struct buf *error; /* for failures of the call that takes these options; may be NULL */
@@ -63,13 +67,18 @@ char *wal_first_path(const char *dir);
 MUST_USE int wal_create(const struct wal_options *opts, const struct wal_metadata *metadata,
                         struct wal **out);
 
-/* Records read from a WAL. Each entry with a payload holds a reference to a shared chunk. */
+/* Records read from a WAL. Each entry with a payload holds a reference to its owner.
+ *
+ * A replay returns an outline of the log: the entries that wal_options.keep selects, and the first
+ * entry of each term. The latter has no payload unless it was selected too. */
 struct wal_contents {
     struct wal_metadata metadata;
     struct raft_hard_state hard_state;
-    struct raft_entry *entries; /* contiguous, starting after the snapshot */
+    struct raft_entry *entries; /* in ascending order, after the snapshot */
     size_t count;
     size_t cap;
+    raft_index last;        /* of the replayed log; the snapshot's index if no entry follows it */
+    uint64_t payload_bytes; /* of all replayed entries, including overwritten ones */
     bool has_metadata;
     bool has_snapshot; /* the record of the starting snapshot was found */
     /* Records follow an unreadable one, and nothing shows whether they had been synced. Also true
@@ -82,8 +91,13 @@ struct wal_contents {
 void wal_contents_init(struct wal_contents *c);
 /* Releases the entries and leaves `c` empty. */
 void wal_contents_deinit(struct wal_contents *c);
-/* Keeps the first `n` entries and releases the rest. */
-void wal_contents_truncate(struct wal_contents *c, size_t n);
+/* Removes the entries after index `last`. */
+void wal_contents_truncate(struct wal_contents *c, raft_index last);
+/* Appends `e`, which must follow the last entry, and takes a reference to its owner. */
+void wal_contents_push(struct wal_contents *c, const struct raft_entry *e);
+/* Returns the term at `index`, which is between the snapshot's index and c->last. */
+raft_term wal_contents_term(const struct wal_contents *c, raft_index index,
+                            raft_term snapshot_term);
 /* Truncates the entries where the term first decreases, starting from the snapshot's `term`. After
  * a snapshot was received, the WAL may still contain uncommitted entries from an earlier leader.
  * Returns the first removed index, or 0. */
@@ -206,9 +220,12 @@ struct wal_cursor {
     uint64_t offset;
     uint32_t crc;
     raft_index next_index; /* 0 = position unknown */
+    /* No entry from this position up to this index is overwritten later in the WAL, so reading them
+     * needs no look-ahead. The caller clears it if entries may have been overwritten since. */
+    raft_index final_index;
 };
 
-/* Appends entries [lo, hi) to `out`. Reads at least one and stops once their payloads reach
+/* Appends entries [lo, hi) to `out`, which must end before `lo`. Reads at least one and stops once their payloads reach
  * `max_bytes`. `cursor` may be NULL.
  *
  * The entries must be durable and part of the current log. The scan continues until a hard state

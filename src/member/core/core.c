@@ -415,6 +415,7 @@ static bool process_raft_ready(struct core *c)
         return false;
     }
     state_machine_push(c->machine, ready.committed, ready.committed_count);
+    state_machine_commit_to(c->machine, ready.appliable);
     if (ready.install != NULL) {
         core_install_begin(c, ready.install);
     }
@@ -465,7 +466,7 @@ static bool run_raft(struct core *c)
             return state_machine_queue_len(c->machine) > 0;
         }
         bool is_apply_left = core_apply_some(c);
-        if (state_machine_queue_len(c->machine) == 0) {
+        if (state_machine_applied(c->machine) == state_machine_committed(c->machine)) {
             replica_campaign_if_sole_voter(c->replica);
         }
         if (is_apply_left || c->fatal != 0 || !has_raft_work(c)) {

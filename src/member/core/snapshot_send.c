@@ -256,11 +256,14 @@ void core_log_read(struct core *c, const struct raft_log_read *read)
 void core_log_read_done(struct core *c, struct core_job *job)
 {
     ensure(job->err == 0 || job->entry_count == 0);
-    if (job->err != 0) {
+    if (job->err != 0 && job->read.to != c->member_id) {
         core_integrity_log_unreadable(c, &job->read, job->err); /* Raft sends a snapshot instead */
     }
-    if (replica_entries_read(c->replica, &job->read, job->entries, job->entry_count) != 0) {
-        core_fail(c, ERR_CORRUPT, "entries read from the WAL do not match the Raft log");
+    int err = replica_entries_read(c->replica, &job->read, job->entries, job->entry_count);
+    if (err != 0 && job->err == 0) {
+        core_fail(c, err, "entries read from the WAL do not match the Raft log");
+    } else if (err != 0 && !c->is_fenced) {
+        core_fail(c, job->err, "reading committed entries from the WAL");
     }
     for (size_t i = 0; i < job->entry_count; i++) {
         rcbuf_unref(job->entries[i].owner);

@@ -16,6 +16,7 @@
 #include "driver/v2_check.h"
 #include "env/data_dir.h"
 #include "membership/bootstrap.h"
+#include "membership/cluster_update.h"
 #include "membership/initial_cluster.h"
 #include "snap/snap.h"
 
@@ -203,7 +204,7 @@ static int read_wal(struct boot *b)
     struct wal_options o = wal_options_of(d, &cause);
     struct raft_entry_id at = {b->snap.term, b->snap.index};
     o.applied = schema_of(b)->consistent_index;
-    wal_contents_init(&b->contents);
+    o.keep = cluster_update_filter;
     int err = wal_recover(&o, at, &d->wal, &b->contents);
     if (err == ERR_LOCKED) {
         err = boot_fail(b, err, "the WAL in %s is in use by another process: %s", d->wal_dir,
@@ -217,9 +218,6 @@ static int read_wal(struct boot *b)
     if (err != 0) {
         return err;
     }
-    if (!b->contents.has_metadata) {
-        return boot_fail(b, ERR_CORRUPT, "the WAL in %s has no metadata record", d->wal_dir);
-    }
     b->metadata = b->contents.metadata;
     d->stats.has_removed_wal_records = b->contents.may_lack_records;
     return 0;
@@ -227,7 +225,7 @@ static int read_wal(struct boot *b)
 
 static int check_wal_covers_database(struct boot *b)
 {
-    raft_index last = b->snap.index + b->contents.count;
+    raft_index last = b->contents.last;
     if (schema_of(b)->consistent_index > last) {
         return boot_fail(
             b, ERR_CORRUPT,
@@ -329,13 +327,12 @@ static int repair_database(struct boot *b)
         .v2_json = buf_slice(&b->v2_json),
         .entries = b->contents.entries,
         .entry_count = b->contents.count,
-        .applied_count = (size_t)(applied - b->snap.index),
+        .applied = applied,
         .schema = schema_of(b),
         .stored = &d->db->members,
     };
-    size_t count = sources.applied_count;
     struct db_repair repair = {
-        .applied = {count > 0 ? sources.entries[count - 1].term : b->snap.term, applied}};
+        .applied = {wal_contents_term(&b->contents, applied, b->snap.term), applied}};
     struct buf cause = BUF_INIT;
     int err = membership_replay(&sources, &repair.cluster, &cause);
     if (err != 0) {
@@ -397,6 +394,7 @@ static struct replica_config replica_config_of(const struct boot *b)
         .snapshot_catchup = dc->snapshot_catchup,
         .raft_seed = driver_random(b->d),
         .log_bytes_max = dc->log_bytes_max,
+        .backlog_bytes_max = dc->backlog_bytes_max,
         .message_bytes_max = dc->message_bytes_max,
         .advance_ticks = !dc->no_initial_tick_advance,
         .pre_vote = dc->pre_vote,
@@ -447,6 +445,7 @@ static int make_core(struct boot *b)
         .base = {b->snap.term, b->snap.index},
         .entries = b->contents.entries,
         .entry_count = b->contents.count,
+        .outline_last = b->contents.last,
         .applied = schema_of(b)->consistent_index,
         .snapshot = {.meta = b->snap},
     };
@@ -583,22 +582,11 @@ static int resume_bootstrap(struct boot *b)
  * still joining. */
 static bool is_untouched(const struct boot *b)
 {
-    return b->contents.count == 0 && b->snap.index == 0 && schema_of(b)->consistent_index == 0 &&
+    return b->contents.last == 0 && schema_of(b)->consistent_index == 0 &&
            raft_hard_state_is_empty(&b->contents.hard_state);
 }
 
 /* ---- --force-new-cluster (storage-formats 7.6) ---- */
-
-static void contents_push(struct wal_contents *c, const struct raft_entry *entries, size_t count)
-{
-    ensure(c->count <= c->cap);
-    c->cap = c->count + count;
-    c->entries = mem_realloc(c->entries, c->cap * sizeof(*c->entries));
-    for (size_t i = 0; i < count; i++) {
-        c->entries[c->count] = entries[i];
-        c->entries[c->count++].owner = rcbuf_ref(entries[i].owner);
-    }
-}
 
 /* Discards the uncommitted entries, then appends and commits entries that remove all other
  * members. */
@@ -607,20 +595,17 @@ static int force_new_cluster(struct boot *b)
     struct driver *d = b->d;
     ensure(d->core == NULL); /* the core starts from what is written here */
     struct wal_contents *c = &b->contents;
-    raft_index commit = schema_of(b)->consistent_index;
-    commit = commit > c->hard_state.commit ? commit : c->hard_state.commit;
-    size_t keep = commit > b->snap.index ? (size_t)(commit - b->snap.index) : 0;
-    if (c->count > keep) {
-        log_info("discarding uncommitted WAL entries",
-                 LOG_U64("entry-index", c->entries[keep].index),
+    raft_index commit = hard_state(b).commit;
+    if (c->last > commit) {
+        log_info("discarding uncommitted WAL entries", LOG_U64("entry-index", commit + 1),
                  LOG_U64("commit-index-from-wal", commit),
-                 LOG_U64("number-of-discarded-entries", c->count - keep));
-        wal_contents_truncate(c, keep);
+                 LOG_U64("number-of-discarded-entries", c->last - commit));
+        wal_contents_truncate(c, commit);
     }
     struct member_bootstrap mb = {0};
-    int err = member_bootstrap_force_new(&b->snap.conf, c->entries, c->count, b->metadata.node_id,
-                                         c->hard_state.term, b->snap.index + c->count,
-                                         d->compat.rules->encoding, &mb);
+    int err =
+        member_bootstrap_force_new(&b->snap.conf, c->entries, c->count, b->metadata.node_id,
+                                   c->hard_state.term, c->last, d->compat.rules->encoding, &mb);
     if (err == 0) {
         err = wal_append(d->wal, mb.entries, mb.count, NULL);
     }
@@ -628,8 +613,10 @@ static int force_new_cluster(struct boot *b)
         err = wal_sync(d->wal);
     }
     if (err == 0) {
-        contents_push(c, mb.entries, mb.count);
-        c->hard_state.commit = b->snap.index + c->count;
+        for (size_t i = 0; i < mb.count; i++) {
+            wal_contents_push(c, &mb.entries[i]);
+        }
+        c->hard_state.commit = c->last;
         log_info("forced a new cluster with this member as its only member",
                  LOG_HEX("local-member-id", b->metadata.node_id),
                  LOG_U64("commit-index", c->hard_state.commit));

@@ -39,6 +39,7 @@ void driver_db_options_init(struct driver *d)
         .page_cache_bytes = dc->page_cache_bytes,
         .batch_interval_ms = dc->batch_interval_ms,
         .batch_ops = dc->batch_ops,
+        .write_buffer_bytes = dc->write_buffer_bytes,
         .defrag_window_ms = dc->space_memory_ms,
         .defrag_spare_bytes = dc->space_spare_bytes,
         .index_bytes_min = dc->index_bytes_min,

@@ -82,7 +82,8 @@ struct driver_config {
     uint64_t batch_interval_ms; /* 0 = default */
     uint64_t slow_apply_ns;     /* a Ready that applies for longer is logged; 0: never */
     uint32_t batch_ops;
-    uint64_t space_memory_ms; /* see backend_options, also for the next field */
+    uint64_t write_buffer_bytes; /* 0 = LIMIT_WRITE_BUFFER_BYTES */
+    uint64_t space_memory_ms;    /* see backend_options, also for the next field */
     uint64_t space_spare_bytes;
     uint64_t index_bytes_min;     /* see db_generation_options */
     uint64_t scrub_ms;            /* duration of one scrub pass; 0: no scrubbing */
@@ -96,6 +97,7 @@ struct driver_config {
     uint32_t range_refill_items; /* look-ahead of a range response; 0 = default */
     uint32_t write_keys;         /* keys changed per step; 0 = default */
     uint64_t wal_segment_bytes;  /* 0 = default */
+    uint64_t backlog_bytes_max;  /* see replica_config */
     size_t log_bytes_max;        /* of the in-memory Raft log; 0 = LIMIT_RAFT_LOG_BYTES */
     uint64_t message_bytes_max;  /* entry bytes per Raft message; 0 = default */
     uint64_t boot_defrag_bytes;  /* defragment at startup if this much is free; 0: never */

@@ -129,7 +129,8 @@ struct watch_work {
 
 /* Where the last read of old entries for a follower ended. */
 struct wal_read_cursor {
-    uint64_t to; /* follower ID; 0: unused slot */
+    raft_term term; /* of the last read */
+    uint64_t to;    /* follower ID; 0: unused slot */
     struct wal_cursor at;
     bool has_failed;
 };

@@ -786,8 +786,13 @@ static void work_done(struct env_job *j)
         struct wal_read_cursor *cursor = cursor_of(d, w->core_job->read.to);
         bool has_failed_again = cursor->has_failed && w->core_job->err != 0;
         cursor->at = w->cursor;
+        cursor->term = w->core_job->read.term;
         cursor->has_failed = w->core_job->err != 0;
-        if (has_failed_again && w->tries == 0 && !d->is_stopping && !d->is_failed) {
+        /* A failed read for applying stops the member, which a temporary shortage must not do. */
+        bool must_retry = cursor->to == core_member_id(d->core) &&
+                          (w->core_job->err == ERR_TOO_MANY_FILES || w->core_job->err == ERR_NOMEM);
+        if ((must_retry || (has_failed_again && w->tries == 0)) && !d->is_stopping &&
+            !d->is_failed) {
             w->retry.fire = work_retry; /* Raft would repeat the read with every heartbeat */
             d->env->exec->ops->timer_start(d->env->exec, &w->retry, LOG_READ_RETRY_MS);
             return;
@@ -810,7 +815,11 @@ void driver_job_start(struct driver *d, struct core_job *job)
     w->hash.budget_bytes = HASH_SLICE_BYTES; /* a small database is hashed without a delay */
     w->quota_flag_bytes = d->config.quota_bytes;
     if (job->kind == CORE_JOB_LOG_READ) {
-        w->cursor = cursor_of(d, job->read.to)->at;
+        const struct wal_read_cursor *cursor = cursor_of(d, job->read.to);
+        w->cursor = cursor->at;
+        if (cursor->term != job->read.term) {
+            w->cursor.final_index = 0; /* another leader may have overwritten entries */
+        }
     }
     w->job.run = work_run;
     w->job.done = work_done;

@@ -79,7 +79,8 @@ int pin_check_directory(const struct driver_config *config, struct buf *error)
     struct buf subject = BUF_INIT;
     char *db_path = data_dir_path(config->data_dir, DATA_DIR_DB);
     char *wal_dir = data_dir_wal(config->data_dir, config->wal_dir);
-    const struct wal_options o = {.disk = config->env->disk, .dir = wal_dir};
+    const struct wal_options o = {
+        .disk = config->env->disk, .dir = wal_dir, .keep = cluster_update_filter};
     bool is_restored = false;
     struct semver version =
         version_after_replay(&o, compat_db_version_read(o.disk, db_path), &is_restored);

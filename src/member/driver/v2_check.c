@@ -61,24 +61,32 @@ static bool snapshot_has_data(struct env_disk *disk, const char *snap_dir, raft_
     return has_data;
 }
 
+/* Tracks the index of the first v2 write that was not overwritten, or 0. Keeps no entry. */
+static bool track_first_write(void *arg, const struct raft_entry *e)
+{
+    raft_index *first = arg;
+    if (*first == 0 || e->index <= *first) {
+        *first = e->type == RAFT_ENTRY_NORMAL && v2store_is_user_write(e->data) ? e->index : 0;
+    }
+    return false;
+}
+
 /* Uncommitted entries count too, because they may still commit. */
-static bool wal_has_data(const struct wal_options *o, struct raft_entry_id start)
+static bool wal_has_data(struct wal_options o, struct raft_entry_id start)
 {
     struct wal *wal;
     struct wal_contents contents;
-    bool has_data = false;
-    if (wal_open(o, start, false, &wal) != 0) {
+    raft_index first = 0;
+    o.keep = track_first_write;
+    o.keep_arg = &first;
+    if (wal_open(&o, start, false, &wal) != 0) {
         return false;
     }
     wal_contents_init(&contents);
     (void)!wal_read_all(wal, &contents);
-    for (size_t i = 0; i < contents.count && !has_data; i++) {
-        const struct raft_entry *e = &contents.entries[i];
-        has_data = e->type == RAFT_ENTRY_NORMAL && v2store_is_user_write(e->data);
-    }
     wal_contents_deinit(&contents);
     (void)wal_close(wal);
-    return has_data;
+    return first != 0;
 }
 
 /* Returns where v2 data was found, or NULL. */
@@ -97,7 +105,7 @@ static const char *find_data(struct env_disk *disk, const char *snap_dir, const 
     /* The segments of an older snapshot may have been purged. */
     const struct raft_entry_id newest = {snap.term, snap.index};
     bool is_in_wal =
-        wal_has_data(&o, start) || (start.index != newest.index && wal_has_data(&o, newest));
+        wal_has_data(o, start) || (start.index != newest.index && wal_has_data(o, newest));
     return is_in_wal ? "WAL" : NULL;
 }
 

@@ -6,6 +6,7 @@
 #include "base/thread_role.h"
 #include "driver/resync_marker.h"
 #include "env/data_dir.h"
+#include "membership/cluster_update.h"
 #include "snap/snap.h"
 
 enum { DIR_MODE = 0700 };
@@ -51,13 +52,13 @@ static int read_wal(struct db_replace *l, const struct driver_config *dc,
                                   .segment_bytes = dc->wal_segment_bytes,
                                   .encoding = compat_rules(COMPAT_LATEST)->encoding,
                                   .no_sync = dc->no_sync,
+                                  .keep = cluster_update_filter,
                                   .error = &cause};
     int err = wal_newest_snapshot(&o, snap);
     if (err == 0) {
         err =
             wal_recover(&o, (struct raft_entry_id){snap->term, snap->index}, &l->wal, &l->contents);
     }
-    err = err == 0 && !l->contents.has_metadata ? ERR_CORRUPT : err;
     if (err != 0) {
         buf_printf(error, "the WAL is also unreadable: %s: %s", err_text(err), buf_cstr(&cause));
     }
@@ -81,7 +82,7 @@ static bool has_other_members(const struct db_replace *l, const struct raft_conf
 static int check_db_not_ahead(struct db_replace *l, struct buf *error)
 {
     struct db_info corrupt = {.index = 0};
-    raft_index last = l->min_index + l->contents.count;
+    raft_index last = l->contents.last;
     char *path = data_dir_db_from_snap(l->snap_dir);
     l->is_blank = read_db_info(l->disk, path, &corrupt) == 0 && corrupt.index == 0;
     l->is_wal_confirmed = corrupt.index > 0;
@@ -144,12 +145,11 @@ int db_replace_check(const struct db_replace *l, const struct raft_message *m)
     if (meta->index < l->min_index) {
         return ERR_GAP;
     }
-    raft_index offset = meta->index - l->min_index;
-    if (offset > c->count || (offset > 0 && meta->index > c->hard_state.commit)) {
+    if (meta->index > c->last ||
+        (meta->index > l->min_index && meta->index > c->hard_state.commit)) {
         return 0;
     }
-    raft_term ours = offset == 0 ? l->min_term : c->entries[offset - 1].term;
-    return ours == meta->term ? 0 : ERR_MISMATCH;
+    return wal_contents_term(c, meta->index, l->min_term) == meta->term ? 0 : ERR_MISMATCH;
 }
 
 /* Writes the sender's term before the snapshot record, so that a leader of an older term never sees

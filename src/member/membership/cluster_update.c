@@ -134,3 +134,13 @@ void cluster_update_from_entry(const struct raft_entry *e, struct cluster_update
         (void)!cluster_update_from_internal(&request, out);
     }
 }
+
+bool cluster_update_filter(void *arg, const struct raft_entry *e)
+{
+    (void)arg;
+    struct cluster_update u;
+    cluster_update_from_entry(e, &u);
+    bool is_update = u.kind != CLUSTER_UPDATE_NONE;
+    cluster_update_deinit(&u);
+    return is_update || e->type != RAFT_ENTRY_NORMAL;
+}

@@ -31,5 +31,7 @@ MUST_USE int cluster_update_from_v2(const struct wire_v2_request *r, struct clus
 void cluster_update_from_entry(const struct raft_entry *e, struct cluster_update *out);
 /* Frees the attributes. */
 void cluster_update_deinit(struct cluster_update *u);
+/* Returns true if `e` is a cluster update or a conf change. For wal_options.keep; ignores `arg`. */
+bool cluster_update_filter(void *arg, const struct raft_entry *e);
 
 #endif

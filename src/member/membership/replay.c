@@ -229,10 +229,10 @@ static int complete_member(struct replay *r, const struct member *m)
 
 int membership_replay(const struct membership_sources *in, struct v2store *out, struct buf *error)
 {
-    ensure(in->applied_count <= in->entry_count);
     struct replay r = {.in = in, .error = error};
     int err = in->snapshot->index > 0 ? load_snapshot(&r) : 0;
-    for (size_t i = 0; err == 0 && i < in->applied_count; i++) {
+    for (size_t i = 0; err == 0 && i < in->entry_count && in->entries[i].index <= in->applied;
+         i++) {
         err = replay_entry(&r, &in->entries[i]);
     }
     for (size_t i = 0; err == 0 && i < r.members.count; i++) {

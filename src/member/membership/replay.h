@@ -34,9 +34,9 @@
 struct membership_sources {
     const struct raft_snapshot_meta *snapshot; /* index 0: the log is complete */
     struct slice v2_json;                      /* the snapshot's v2 store; empty if it is lost */
-    const struct raft_entry *entries;          /* the log, from snapshot->index + 1 */
+    const struct raft_entry *entries;          /* after it; cluster_update_filter() suffices */
     size_t entry_count;
-    size_t applied_count;             /* how many of them the database has applied */
+    raft_index applied;               /* last entry that the database has applied */
     const struct schema_boot *schema; /* of the database */
     const struct membership *stored;  /* the database's member list */
 };

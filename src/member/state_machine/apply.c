@@ -66,9 +66,12 @@ void state_machine_push(struct state_machine *m, const struct raft_entry *entrie
         *e = entries[i];
         q->newest = e->index;
     }
-    if (q->committed < q->newest) {
-        q->committed = q->newest;
-    }
+    state_machine_commit_to(m, q->newest);
+}
+
+void state_machine_commit_to(struct state_machine *m, raft_index index)
+{
+    m->queue.committed = u64_max(m->queue.committed, index);
 }
 
 static void pop(struct state_machine_queue *q)
@@ -88,9 +91,7 @@ void state_machine_queue_drop(struct state_machine *m, raft_index index)
         pop(q);
     }
     q->newest = index;
-    if (q->committed < index) {
-        q->committed = index;
-    }
+    state_machine_commit_to(m, index);
 }
 
 void state_machine_queue_deinit(struct state_machine *m)

@@ -56,6 +56,7 @@ static int open_backend(struct db_generation *e, struct buf *error)
         .page_cache_bytes = opts->page_cache_bytes,
         .batch_interval_ms = opts->batch_interval_ms,
         .batch_ops = opts->batch_ops,
+        .write_buffer_bytes = opts->write_buffer_bytes,
         .defrag_window_ms = opts->defrag_window_ms,
         .defrag_spare_bytes = opts->defrag_spare_bytes,
         .rate_limiter = opts->rate_limiter,

@@ -34,7 +34,8 @@ struct db_generation_options {
     size_t page_cache_bytes;
     uint64_t batch_interval_ms; /* 0: default, here and in batch_ops */
     uint32_t batch_ops;
-    uint64_t defrag_window_ms; /* as in backend_options, like the next field */
+    uint64_t write_buffer_bytes; /* 0 = LIMIT_WRITE_BUFFER_BYTES */
+    uint64_t defrag_window_ms;   /* as in backend_options, like the next field */
     uint64_t defrag_spare_bytes;
     /* Index files are written, in <dir>/../cairn, once this many bytes are in use. 0: default;
      * UINT64_MAX: never. */

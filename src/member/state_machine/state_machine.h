@@ -67,6 +67,8 @@ void state_machine_check(const struct state_machine *m);
 void state_machine_push(struct state_machine *m, const struct raft_entry *entries, size_t count);
 /* Returns the number of queued entries that are not applied yet. */
 size_t state_machine_queue_len(const struct state_machine *m);
+/* Raises the commit index, which may be ahead of the queue. A lower index is ignored. */
+void state_machine_commit_to(struct state_machine *m, raft_index index);
 /* Returns the next entry to apply, or NULL if the queue is empty, the write buffer is full (unless
  * an entry is partly applied), a fetch is in flight or the state machine is frozen. */
 const struct raft_entry *state_machine_next(const struct state_machine *m);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "auth/password.h"
+#include "base/bytes.h"
 #include "base/err.h"
 #include "base/gocompat.h"
 #include "base/limits.h"
@@ -604,13 +605,20 @@ static uint64_t positive_ns(const struct flags *f, enum flag_id id, uint64_t oth
     return ns > 0 ? (uint64_t)ns : otherwise;
 }
 
+/* Returns 1/divisor of the memory limit, but at least 4 MiB and at most `max` bytes. */
+static uint64_t memory_share(const struct flags *f, uint64_t divisor, uint64_t max)
+{
+    uint64_t share = config_memory_limit(flag_uint(f, FLAG_ID_MEMORY_LIMIT)) / divisor;
+    return u64_min(u64_max(share, 4 << 20), max);
+}
+
 /* The default is a twelfth of the memory limit, so that the branch pages of a large database, about
  * 1 % of the file, stay cached. The cache grows only when pages are read again. */
 static size_t page_cache_size(const struct flags *f)
 {
     uint64_t configured = flag_uint(f, FLAG_ID_PAGE_CACHE);
-    uint64_t part = config_memory_limit(flag_uint(f, FLAG_ID_MEMORY_LIMIT)) / 12;
-    part = part > LIMIT_PAGE_CACHE_BYTES ? part : LIMIT_PAGE_CACHE_BYTES;
+    uint64_t part =
+        u64_max(memory_share(f, 12, SIZE_MAX), memory_share(f, 8, LIMIT_PAGE_CACHE_BYTES));
     return (size_t)(configured != 0 ? configured : part);
 }
 
@@ -647,6 +655,8 @@ static void build_driver(const struct config *c, struct driver_config *d)
                                    ? flag_uint(f, FLAG_ID_BACKGROUND_IO_MB) << 20
                                    : 0,
         .page_cache_bytes = page_cache_size(f),
+        .write_buffer_bytes = memory_share(f, 16, LIMIT_WRITE_BUFFER_BYTES),
+        .backlog_bytes_max = memory_share(f, 12, REPLICA_BACKLOG_BYTES),
         .scrub_ms = flag_uint(f, FLAG_ID_SCRUB_DAYS) * 24 * 3600 * 1000,
         .index_bytes_min = flag_uint(f, FLAG_ID_INDEX_FILE_MB) > 0
                                ? flag_uint(f, FLAG_ID_INDEX_FILE_MB) << 20

@@ -54,15 +54,19 @@ int utl_migrate_target(struct slice text, struct semver *out, struct buf *error)
 
 /* ---- the WAL ---- */
 
+static bool has_min_version(void *arg, const struct raft_entry *e)
+{
+    (void)arg;
+    return e->type == RAFT_ENTRY_NORMAL && !semver_is_none(compat_entry_min_version(e->data));
+}
+
 /* Returns the oldest etcd version that can read the entries after the newest snapshot. 0.0.0 means
  * any. */
 static struct semver entries_min_version(const struct wal_contents *c)
 {
     struct semver min = {0, 0, 0};
     for (size_t i = 0; i < c->count; i++) {
-        const struct raft_entry *e = &c->entries[i];
-        struct semver v = e->type == RAFT_ENTRY_NORMAL ? compat_entry_min_version(e->data)
-                                                       : (struct semver){0, 0, 0};
+        struct semver v = compat_entry_min_version(c->entries[i].data);
         min = semver_compare(min, v) < 0 ? v : min;
     }
     return min;
@@ -96,7 +100,8 @@ static int wal_min_version(struct env *env, const char *data_dir, struct semver 
 {
     struct buf cause = BUF_INIT;
     char *dir = data_dir_path(data_dir, DATA_DIR_DEFAULT_WAL);
-    const struct wal_options o = {.disk = env->disk, .dir = dir, .error = &cause};
+    const struct wal_options o = {
+        .disk = env->disk, .dir = dir, .keep = has_min_version, .error = &cause};
     struct raft_snapshot_meta snap;
     int err = wal_newest_snapshot(&o, &snap);
     if (err != 0) {

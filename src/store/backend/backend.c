@@ -89,6 +89,8 @@ static void apply_options(struct backend *b, const struct backend_options *o)
     b->bucket_count = o->bucket_count;
     b->batch_interval_ms = o->batch_interval_ms ? o->batch_interval_ms : LIMIT_BATCH_INTERVAL_MS;
     b->batch_ops = o->batch_ops ? o->batch_ops : LIMIT_BATCH_OPS;
+    b->write_buffer_bytes =
+        o->write_buffer_bytes ? o->write_buffer_bytes : LIMIT_WRITE_BUFFER_BYTES;
     b->rate_limiter = o->rate_limiter;
     b->compaction_end_key = o->compaction_end_key;
     b->compaction_end_bucket = o->compaction_end_bucket;
@@ -299,7 +301,7 @@ bool backend_is_full(const struct backend *b)
             overlap(t->dropped, b->multistep_start.byte_end, b->multistep_end.byte_end);
         bytes -= multistep_bytes < bytes ? multistep_bytes : bytes;
     }
-    return bytes > LIMIT_WRITE_BUFFER_BYTES ||
+    return bytes > b->write_buffer_bytes ||
            buffered > (uint64_t)b->batch_ops * LIMIT_WRITE_BUFFER_BATCHES;
 }
 
@@ -311,7 +313,8 @@ bool backend_compaction_must_wait(const struct backend *b)
     uint64_t ops_max =
         (uint64_t)b->batch_ops * LIMIT_WRITE_BUFFER_BATCHES / LIMIT_BACKGROUND_OPS_DIVISOR;
     return b->has_deferred || t->ops.end - t->ops.first > ops_max ||
-           t->leaf_bytes - t->leaf_bytes_dropped >= b->defrag.leaf_bytes_max;
+           t->leaf_bytes - t->leaf_bytes_dropped >=
+               u64_min(b->defrag.leaf_bytes_max, b->write_buffer_bytes);
 }
 
 bool backend_is_dirty(const struct backend *b)

@@ -77,7 +77,8 @@ struct backend_options {
     size_t page_cache_bytes;
     uint64_t batch_interval_ms;
     uint32_t batch_ops;
-    bool no_sync; /* --unsafe-no-fsync */
+    uint64_t write_buffer_bytes; /* 0 = LIMIT_WRITE_BUFFER_BYTES */
+    bool no_sync;                /* --unsafe-no-fsync */
     /* The file keeps space for the peak usage of the last defrag_window_ms, plus
      * defrag_spare_bytes. 0 selects the default. */
     uint64_t defrag_window_ms;
@@ -132,7 +133,7 @@ void backend_multistep_begin(struct backend *b);
 /* Ends the multi-step entry. The next seal includes its changes. */
 void backend_multistep_end(struct backend *b);
 
-/* Returns true if applying must pause (backpressure): LIMIT_WRITE_BUFFER_BYTES or
+/* Returns true if applying must pause (backpressure): write_buffer_bytes or
  * LIMIT_WRITE_BUFFER_BATCHES is exceeded. The records of the last multi-step entry do not count. */
 bool backend_is_full(const struct backend *b);
 /* Returns true if compaction must pause: it has used its share of the write buffer, it has reached

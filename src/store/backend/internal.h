@@ -116,6 +116,7 @@ struct backend {
     size_t bucket_count;
     uint64_t batch_interval_ms;
     uint32_t batch_ops;
+    uint64_t write_buffer_bytes;
     struct rate_limiter *rate_limiter; /* may be NULL */
     void (*on_batch)(void *arg, struct backend_batch *batch, uint64_t index, uint64_t term);
     void *on_batch_arg;

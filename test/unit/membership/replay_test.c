@@ -155,7 +155,7 @@ static int replay(const char *stored_text, struct v2store *out, struct buf *erro
                                           .entries = f.entries,
                                           .entry_count = f.count,
                                           .stored = &stored,
-                                          .applied_count = f.count - f.unapplied,
+                                          .applied = f.snapshot.index + f.count - f.unapplied,
                                           .schema = &f.schema};
     int err = membership_replay(&in, out, error);
     membership_deinit(&stored);

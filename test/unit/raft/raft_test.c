@@ -165,6 +165,37 @@ static void test_start_raises_commit_to_applied(void **state)
     raft_destroy(r);
 }
 
+static void test_start_from_an_outline(void **state)
+{
+    struct raft_config c = config(1);
+    struct raft_entry e[2] = {{.term = 1, .index = 1},
+                              {.term = 2, .index = 5, .type = RAFT_ENTRY_CONF_CHANGE}};
+    struct raft_boot boot = {
+        .hard = {2, 0, 7}, .entries = e, .entry_count = 2, .outline_last = 9, .applied = 4};
+    struct raft *r = NULL;
+    struct raft_ready u;
+    (void)state;
+    boot.conf.voters = (struct raft_ids){3, {1, 2, 3}};
+    assert_int_equal(raft_create(&c, &boot, &r), 0);
+    assert_int_equal(raft_step(r, &(struct raft_event){.type = RAFT_EV_CAMPAIGN}), 0);
+    raft_ready(r, &u);
+    assert_int_equal(u.role, RAFT_FOLLOWER); /* the evicted conf change is not applied */
+    assert_int_equal(u.log_read_count, 1);
+    struct raft_event ev = {
+        .type = RAFT_EV_ENTRIES_READ, .read = u.log_reads[0], .entries = &e[1], .entry_count = 1};
+    assert_true(ev.read.to == 1 && ev.read.lo == 5 && ev.read.hi == 8);
+    assert_int_equal(raft_step(r, &ev), 0);
+    raft_ready(r, &u);
+    assert_int_equal(u.committed_count, 1);
+    assert_false(raft_has_ready(r)); /* the next read waits until these are applied */
+    assert_int_equal(raft_step(r, &(struct raft_event){.type = RAFT_EV_APPLIED, .index = 5}), 0);
+    raft_ready(r, &u);
+    ev = (struct raft_event){.type = RAFT_EV_ENTRIES_READ, .read = u.log_reads[0]};
+    assert_int_equal(raft_step(r, &ev), ERR_CORRUPT); /* committed entries are missing */
+    raft_check(r);
+    raft_destroy(r);
+}
+
 /* Entries are written before the hard state of their term, so after a power failure they may exist
  * without it. */
 static void test_start_without_the_last_hard_state(void **state)
@@ -688,6 +719,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_create_rejects_invalid_input),
         cmocka_unit_test(test_start_raises_commit_to_applied),
+        cmocka_unit_test(test_start_from_an_outline),
         cmocka_unit_test(test_start_without_the_last_hard_state),
         cmocka_unit_test(test_bootstrap_commits_when_durable),
         cmocka_unit_test(test_vote_requests_wait_for_fsync),

@@ -71,6 +71,51 @@ static void cursor_resumes_after_last_entry(void **state)
     wal_fixture_deinit(&f);
 }
 
+/* --force-new-cluster overwrites entries within a term, so only their size differs here. */
+static void cursor_remembers_the_look_ahead(void **state)
+{
+    (void)state;
+    struct wal_fixture f;
+    wal_fixture_init(&f);
+    wal_fixture_create(&f, 64 << 10);
+    wal_fixture_append(&f, 1, 20, 1, 40, 0);
+    wal_fixture_append(&f, 15, 10, 1, 50, 0);
+    struct wal_cursor cursor = {.seq = 0};
+    for (raft_index lo = 1; lo <= 24; lo++) {
+        assert_int_equal(wal_read_range(&f.opts, lo, 25, 0, &cursor, &f.contents), 0);
+        wal_fixture_expect(&f.contents, lo - 1, lo, 1, 1, lo < 15 ? 40 : 50);
+        assert_int_equal(cursor.final_index, lo < 15 ? 14 : 24);
+    }
+    wal_fixture_deinit(&f);
+}
+
+static bool is_tenth(void *arg, const struct raft_entry *e)
+{
+    (void)arg;
+    return e->index % 10 == 0;
+}
+
+static void replay_keeps_only_an_outline(void **state)
+{
+    (void)state;
+    struct wal_fixture f;
+    wal_fixture_init(&f);
+    wal_fixture_create(&f, 64 << 10);
+    wal_fixture_append(&f, 1, 20, 1, 40, 10);
+    wal_fixture_append(&f, 21, 20, 2, 40, 10);
+    wal_fixture_append(&f, 15, 10, 3, 40, 14);
+    f.opts.keep = is_tenth;
+    assert_int_equal(wal_fixture_recover(&f, 0, 0), 0);
+    assert_int_equal(f.contents.last, 24);
+    assert_int_equal(f.contents.count, 4); /* 1, 10, 15 and 20 */
+    assert_null(f.contents.entries[2].owner);
+    wal_fixture_expect(&f.contents, 3, 20, 1, 3, 40);
+    for (raft_index i = 1; i <= 24; i++) {
+        assert_int_equal(wal_contents_term(&f.contents, i, 0), i < 15 ? 1 : 3);
+    }
+    wal_fixture_deinit(&f);
+}
+
 /* Entries that a newer leader overwrote are never returned, wherever the reader starts. */
 static void range_skips_replaced_entries(void **state)
 {
@@ -250,6 +295,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(range_returns_requested_entries),
         cmocka_unit_test(cursor_resumes_after_last_entry),
+        cmocka_unit_test(cursor_remembers_the_look_ahead),
+        cmocka_unit_test(replay_keeps_only_an_outline),
         cmocka_unit_test(range_skips_replaced_entries),
         cmocka_unit_test(range_ignores_later_partial_record),
         cmocka_unit_test(big_records_cross_chunks),

@@ -8,6 +8,7 @@
 
 #include "bolt/bolt.h"
 #include "env/data_dir.h"
+#include "membership/cluster_update.h"
 #include "membership/replay.h"
 #include "snap/snap.h"
 #include "wal/wal.h"
@@ -151,14 +152,8 @@ static void summarize_wal(struct offline_member *s, const struct wal_contents *c
 {
     s->ids = c->metadata;
     s->may_lack_writes = c->may_lack_records || c->is_torn;
-    s->last = (struct raft_entry_id){snap->term, snap->index};
-    for (size_t i = 0; i < c->count; i++) {
-        s->log_bytes += c->entries[i].data.len;
-    }
-    if (c->count > 0) {
-        s->last =
-            (struct raft_entry_id){c->entries[c->count - 1].term, c->entries[c->count - 1].index};
-    }
+    s->last = (struct raft_entry_id){wal_contents_term(c, c->last, snap->term), c->last};
+    s->log_bytes = c->payload_bytes;
     s->committed = c->hard_state.commit > snap->index ? c->hard_state.commit : snap->index;
     /* an applied entry is committed */
     s->committed = s->committed > s->index ? s->committed : s->index;
@@ -179,8 +174,7 @@ static int replay_members(struct dir_reader *r, const struct wal_contents *c,
                                                .v2_json = buf_slice(&snap->data),
                                                .entries = c->entries,
                                                .entry_count = c->count,
-                                               .applied_count =
-                                                   (size_t)(s->index - snap->meta.index),
+                                               .applied = s->index,
                                                .schema = &r->schema,
                                                .stored = &s->members};
     int err = membership_replay(&sources, &cluster, &cause);
@@ -217,7 +211,8 @@ static int read_log(struct dir_reader *r, const struct wal_options *o, struct wa
 static int read_wal(struct dir_reader *r)
 {
     struct buf cause = BUF_INIT;
-    const struct wal_options o = {.disk = r->dirs->disk, .dir = r->wal_dir, .error = &cause};
+    const struct wal_options o = {
+        .disk = r->dirs->disk, .dir = r->wal_dir, .keep = cluster_update_filter, .error = &cause};
     struct wal_contents c;
     struct wal *w;
     int err = wal_open(&o, (struct raft_entry_id){r->snap.term, r->snap.index}, false, &w);

@@ -1,0 +1,88 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests that no KV request stops a member or takes it above --memory-limit, with more data than memory and cold caches."""
+import pytest
+
+import h2raw
+from cairn_test import until
+from cluster import Cluster
+from requests_raw import KV, VALUE, Caller, compare, message, op_delete, op_put, op_range, op_txn, tree, txn
+from watch_stream import fields
+
+LIMIT_MIB = 128
+VALUE_BYTES = 100_000
+ALL, FIRST_12_MB = (b'k/', b'k0'), (b'k/', b'k/000120')
+LIMIT, REVISION, SORT_ORDER, SORT_TARGET = 3, 4, 5, 6  # fields of RangeRequest
+BY_VALUE = (SORT_ORDER, 2), (SORT_TARGET, 4)
+RESPONSE_REJECTED, WRITE_REJECTED, APPLIED = 'the response needs more memory', 'the changes need more memory', 'was applied'
+
+
+def nested(ops):
+    """Returns `ops` in nested Txns, to stay below --max-txn-ops."""
+    while len(ops) > 30:
+        ops = [op_txn(txn(success=ops[i:i + 30])) for i in range(0, len(ops), 30)]
+    return ops
+
+
+def cases(revision):
+    """Returns (description, method, request, part of the error text or None, revisions added)."""
+    every_value = txn([compare(*ALL, target=VALUE)])
+    creates, deletes = [op_put(b'n/%d' % i, b'') for i in range(11_000)], tree(op_delete(b'n/', b'n0'), 30, 30)
+    return [
+        ('value compare in the log', 'Txn', txn(success=[op_txn(every_value)]), None, 0),
+        ('value compare in a read', 'Txn', every_value, None, 0),
+        ('one range', 'Txn', txn(success=[op_put(b'a', b''), op_range(*FIRST_12_MB)]), None, 1),
+        ('128 ranges', 'Txn', txn(success=[op_range(*FIRST_12_MB)] * 128), RESPONSE_REJECTED, 0),
+        ('128 old ranges', 'Txn', txn(success=[op_range(*FIRST_12_MB, (REVISION, revision))] * 128), RESPONSE_REJECTED, 0),
+        ('ranges and a put', 'Txn', txn(success=[op_range(*FIRST_12_MB)] * 127 + [op_put(b'a', b'')]), RESPONSE_REJECTED, 0),
+        ('unforeseen ranges and a put', 'Txn',
+         txn([compare(b'k/000000', target=VALUE)], [op_range(*FIRST_12_MB)] * 127 + [op_put(b'a', b'')]), APPLIED, 1),
+        ('sort by value', 'Range', message((1, ALL[0]), (2, ALL[1]), *BY_VALUE), RESPONSE_REJECTED, 0),
+        ('largest value', 'Txn', txn(success=[op_put(b'a', b''), op_range(*ALL, (LIMIT, 1), *BY_VALUE)]), None, 1),
+        ('delete with prev_kv', 'DeleteRange', message((1, ALL[0]), (2, ALL[1]), (3, 1)), RESPONSE_REJECTED, 0),
+        ('ignore_value', 'Txn', txn(success=nested([op_put(b'k/%06d' % i, b'', (5, 1)) for i in range(1500)])), WRITE_REJECTED, 0),
+        ('create and delete', 'Txn', txn(success=nested(creates) + deletes), 'duplicate key', 0),
+        ('from-key delete and put', 'Txn', txn(success=[op_delete(b'z', b'\0'), op_put(b'z', b'')]), 'duplicate key', 0),
+        ('create', 'Txn', txn(success=nested(creates)), None, 1),
+        ('repeated deletes', 'Txn', txn(success=deletes), None, 1),
+        ('delete', 'DeleteRange', message((1, ALL[0]), (2, ALL[1])), None, 1),
+    ]
+
+
+def revision_of(member):
+    """Returns the revision of a linearizable read, so the member has applied all earlier writes."""
+    caller = Caller(member.client_port)
+    response = until('a read succeeds', lambda: (r := caller.outcome(KV + 'Range', message((1, b'none'))))[0] == 0 and r[1][0])
+    caller.close()
+    return dict(fields(dict(fields(response))[1]))[3]
+
+
+def check(description, cluster, revision):
+    assert [revision_of(m) for m in cluster.members] == [revision] * len(cluster.members), description
+    peaks = [m.peak_memory_mib() for m in cluster.members]
+    print(f'{description}: peak RSS {peaks} MiB')
+    assert max(peaks) < LIMIT_MIB, description
+
+
+@pytest.mark.parametrize('size, keys', [(1, 1500), pytest.param(3, 12_000, marks=pytest.mark.nightly)])
+def test_requests_stay_below_the_memory_limit(t, size, keys):
+    # The election timeout determines the server's request timeout.
+    c = Cluster(t, size, args=['--memory-limit', str(LIMIT_MIB << 20), '--election-timeout', '15000'])
+    for m in c.members:
+        m.env = t.cold_reads()
+    port = c.start().members[0].client_port
+    writer = h2raw.Peer(('127.0.0.1', port))
+    for first in range(0, keys, 10):
+        writer.request(KV + 'Txn', txn(success=[op_put(b'k/%06d' % i, bytes(VALUE_BYTES)) for i in range(first, first + 10)]))
+    revision = 1 + keys // 10
+    check('load', c, revision)
+    for description, method, request, error, added in cases(revision):
+        caller = Caller(port)
+        code, result = caller.outcome(KV + method, request)
+        caller.close()
+        assert (code == 0) if error is None else (code != 0 and error in result), (description, code, str(result)[:200])
+        revision += added
+        check(description, c, revision)
+    for m in c.members:
+        m.kill()
+    check('restart after kill -9', c.start(), revision)
+    c.assert_equal()
