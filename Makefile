@@ -325,7 +325,7 @@ asan-programs: build-asan/build.ninja
 	@ninja -C build-asan -j $(JOBS)
 
 asan-server-programs: build-asan-server/build.ninja
-	@ninja -C build-asan-server -j $(JOBS) bin/cairn
+	@ninja -C build-asan-server -j $(JOBS) bin/cairn test/use_after_free
 
 tsan-programs: build-tsan/build.ninja
 	@ninja -C build-tsan -j $(JOBS) bin/cairn bin/cairnctl

@@ -23,6 +23,8 @@ if get_option('whole_server')
 endif
 # Full RELRO: resolve all symbols at startup, then make the relocation tables read-only.
 add_project_link_arguments('-Wl,-z,relro,-z,now', language: 'c')
+# A crash report identifies its symbols by the build ID.
+add_project_link_arguments('-Wl,--build-id', language: 'c')
 
 if get_option('b_sanitize') != 'none'
   # By default, UBSan only prints its finding, and the test passes.

@@ -63,6 +63,7 @@ nav:
       - troubleshooting/messages.md
       - troubleshooting/doctor.md
       - troubleshooting/alerts.md
+      - troubleshooting/crashes.md
   - Recovery:
       - how-to/disaster-recovery.md
       - how-to/replace-member.md

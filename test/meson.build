@@ -20,3 +20,4 @@ endif
 if fs.exists('fuzz/meson.build')
   subdir('fuzz')
 endif
+executable('use_after_free', 'asan/use_after_free.c', dependencies: base_dep, build_by_default: false)

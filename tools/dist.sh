@@ -2,7 +2,8 @@
 # make dist: builds statically linked programs and packs them into a tar file, with checksums, an SBOM and licenses.
 # usage: tools/dist.sh DIR [ARCH]      (ARCH: amd64 or arm64; the default is this machine's)
 #
-# The build is reproducible: it has no debug information, which would contain paths, and all files get one timestamp.
+# The build is reproducible: the debug information has relative paths, and all files get one timestamp.
+# A second archive has the symbols and line numbers for crash reports (docs/troubleshooting/crashes.md).
 set -eu
 cd "$(dirname "$0")/.."
 mkdir -p "$1"
@@ -24,10 +25,17 @@ if [ "$arch" != "$own" ]; then
 fi
 name=cairn-$version-linux-$arch
 tree=$out/$name
+debug="['-g1', '-ffile-prefix-map=$(pwd -P)=.', '-ffile-prefix-map=$PWD=.']"
+
+# usage: pack PARENT DIRECTORY
+pack() {
+    chmod -R u=rwX,go=rX "$1/$2"
+    tar -C "$1" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -c "$2" | gzip -9n > "$out/$2.tar.gz"
+}
 
 # shellcheck disable=SC2086
 [ -f "$build/build.ninja" ] || meson setup "$build" $cross --prefix=/usr -Dbuildtype=plain -Doptimization=2 -Dtests=false -Dwhole_server=true \
-    -Dstatic=true -Dprefer_static=true > "$out/log" || { tail -n 20 "$out/log" >&2; exit 1; }
+    -Dstatic=true -Dprefer_static=true -Dc_args="$debug" -Dc_link_args="$debug" > "$out/log" || { tail -n 20 "$out/log" >&2; exit 1; }
 ninja -C "$build" installed > "$out/log" || { tail -n 40 "$out/log" >&2; exit 1; }
 
 rm -rf "$tree" "$out/installed"
@@ -36,7 +44,11 @@ DESTDIR=$out/installed meson install -C "$build" --no-rebuild --quiet
 mkdir -p "$tree/man" "$tree/completion/bash" "$tree/completion/zsh" "$tree/completion/fish" "$tree/systemd"
 from=$out/installed/usr
 cp -P "$from"/bin/* "$tree"
-"${prefix}strip" "$tree/cairn" "$tree/cairnctl" "$tree/cairnutl"
+mkdir "$from/$name.symbols"
+for program in cairn cairnctl cairnutl; do
+    "${prefix}objcopy" --only-keep-debug "$tree/$program" "$from/$name.symbols/$program.debug"
+    "${prefix}strip" "$tree/$program"
+done
 cp -P "$from"/share/man/man1/* "$tree/man"
 cp "$from"/share/bash-completion/completions/* "$tree/completion/bash"
 cp "$from"/share/zsh/site-functions/* "$tree/completion/zsh"
@@ -46,10 +58,9 @@ cp LICENSE CHANGELOG.md SECURITY.md "$tree"
 CC=${prefix}gcc tools/sbom.py "$version" "$build" > "$out/$name.cdx.json"
 cp "$out/$name.cdx.json" "$tree/sbom.cdx.json"
 CC=${prefix}gcc tools/licenses.py "$build" "$tree/licenses"
-chmod -R u=rwX,go=rX "$tree"
 
-tar -C "$out" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -c "$name" \
-    | gzip -9n > "$out/$name.tar.gz"
+pack "$out" "$name"
+pack "$from" "$name.symbols"
 rm -rf "$out/installed"
 tools/checksums.sh "$out"
 echo "$out/$name.tar.gz"

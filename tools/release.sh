@@ -1,5 +1,5 @@
 #!/bin/sh
-# make release: builds the Debian packages, static archives, SBOMs, images and SHA256SUMS of a tagged commit.
+# make release: builds the Debian packages, static archives, symbols, SBOMs, images and SHA256SUMS of a tagged commit.
 # usage: tools/release.sh BUILD [TAG [ARCH...]]      (writes BUILD/release)
 #
 # TAG defaults to vVERSION, and the architectures to this machine's. The packages are always for this machine's
@@ -32,7 +32,7 @@ $changes"
 }
 
 check_sources
-unset MAKEFLAGS CAIRN_WHOLE_SERVER SOURCE_DATE_EPOCH # the result must depend only on the commit
+unset MAKEFLAGS DEB_BUILD_OPTIONS DEB_BUILD_PROFILES CAIRN_WHOLE_SERVER SOURCE_DATE_EPOCH # the result must depend only on the commit
 rm -rf "$out" "$work"
 mkdir -p "$work/files"
 
@@ -47,7 +47,7 @@ for arch in ${*:-$native}; do
     [ "$arch" != "$native" ] || cross=""
     rm -rf "build-static${cross:+-$cross}" # tools/dist.sh would reuse it with its old options
     make --no-print-directory image BUILD="$work/$arch" ARCH="$cross"
-    for suffix in tar.gz cdx.json oci.tar; do
+    for suffix in tar.gz symbols.tar.gz cdx.json oci.tar; do
         cp "$work/$arch/dist/cairn-$version-linux-$arch.$suffix" "$work/files"
     done
     cp "$work/$arch"/dist/etcd-*-cairn-"$version-linux-$arch.oci.tar" "$work/files"

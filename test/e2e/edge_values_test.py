@@ -172,14 +172,14 @@ def as_request(member):
 
 
 def test_edge_values_in_alarms(t):
-    """Raises alarms for more members than the alarm table holds. They survive a restart and can then be cleared."""
+    """Raises alarms until the member rejects them. They survive a restart and can then be cleared."""
     s = t.server().start()
     client = Client(s.client_port)
     alarm = MAINTENANCE + 'Alarm'
     send(client, alarm, bodies(random.Random(SEED), {1: ENUMS, 2: NUMBERS, 3: ENUMS}))
     send(client, alarm, (one(1, 1) + one(2, i * 0x9e3779b97f4a7c15) + one(3, 1) for i in range(1, 1200)))
     raised = [value for number, value in fields(client.call(alarm, b'')) if number == 2]
-    assert len(raised) > 1000, len(raised)
+    assert 1000 < len(raised) < 1100, len(raised)
     s.stop()
     s.start(wait=False)  # the alarms make it unhealthy
     s.wait_listening()
@@ -211,3 +211,41 @@ def test_edge_values_with_auth(t):
                     pass
     assert s.process.poll() is None and s.process.pid == pid, s.log()[-3000:]
     s.ctl('--user', 'root:p', 'put', 'lives', '1')
+
+
+def assert_restarts(s):
+    assert_alive(s, s.process.pid)
+    s.stop()
+    assert_alive(s.start(), s.process.pid)
+
+
+def test_removal_of_the_last_voter(t):
+    s = t.server(args=['--strict-reconfig-check=false']).start()
+    member = s.json('member', 'list')['members'][0]['ID']
+    assert 'not enough started members' in s.ctl('member', 'remove', f'{member:x}', ok=False)[1]
+    assert_restarts(s)
+
+
+def test_more_learners_than_raft_holds(t):
+    s = t.server(args=['--max-learners=100']).start()
+    learners = (one(1, b'http://127.0.1.%d:1' % i) + one(2, 1) for i in range(65))
+    assert send(Client(s.client_port), CLUSTER + 'MemberAdd', learners) == [0] * 64 + [9]
+    assert_restarts(s)
+
+
+def test_long_peer_urls(t):
+    """JSON needs six bytes for each <, so the member's record would exceed 1 MiB."""
+    s = t.server().start()
+    learners = (one(1, b'http://' + b'<' * size + b':1') + one(2, 1) for size in (200_000, 60_000))
+    codes = send(Client(s.client_port), CLUSTER + 'MemberAdd', learners)
+    assert_restarts(s)
+    assert codes == [3, 0]
+
+
+def test_compaction_of_a_key_that_one_txn_deleted_and_put(t):
+    s = t.server().start()
+    s.ctl('put', 'a', '1')
+    client = Client(s.client_port)
+    send(client, KV + 'Txn', [field(2, field(3, one(1, b'a') + one(2, b'\0'))) + field(2, field(2, one(1, b'a')))])
+    s.ctl('compaction', '--physical', str(s.json('get', 'a')['header']['revision']))
+    assert_restarts(s)

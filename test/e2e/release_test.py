@@ -13,7 +13,7 @@ NAME = cairn-1.2.3-linux-$(or $(ARCH),$(shell dpkg --print-architecture))
 deb:
 \tmkdir -p $(BUILD)/deb && echo deb > $(BUILD)/deb/cairn_1.2.3~deb12_all.deb
 image:
-\tmkdir -p $(BUILD)/dist && cd $(BUILD)/dist && echo $(NAME) | tee $(NAME).tar.gz $(NAME).cdx.json $(NAME).oci.tar etcd-3.6-$(NAME).oci.tar
+\tmkdir -p $(BUILD)/dist && cd $(BUILD)/dist && echo $(NAME) | tee $(NAME).tar.gz $(NAME).symbols.tar.gz $(NAME).cdx.json $(NAME).oci.tar etcd-3.6-$(NAME).oci.tar
 '''
 
 
@@ -37,7 +37,7 @@ def repo(tmp_path):
 
 def test_checksums_cover_every_file(repo):
     shell(repo, 'mkdir -p build/release && touch build/release/stale && tools/release.sh build "" amd64 arm64')
-    expected = {f'cairn-1.2.3-linux-{arch}.{suffix}' for arch in ['amd64', 'arm64'] for suffix in ['tar.gz', 'cdx.json', 'oci.tar']}
+    expected = {f'cairn-1.2.3-linux-{arch}.{suffix}' for arch in ['amd64', 'arm64'] for suffix in ['tar.gz', 'symbols.tar.gz', 'cdx.json', 'oci.tar']}
     expected |= {f'etcd-3.6-cairn-1.2.3-linux-{arch}.oci.tar' for arch in ['amd64', 'arm64']}
     expected.add('cairn_1.2.3.deb12_all.deb')
     assert {path.name for path in (repo / 'build/release').iterdir()} == expected | {'SHA256SUMS'}

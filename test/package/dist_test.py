@@ -7,7 +7,9 @@ import hashlib
 import io
 import json
 import os
+import re
 import shutil
+import signal
 import subprocess
 import tarfile
 import time
@@ -115,6 +117,12 @@ def test_dist_and_image(t):
         headers = t.run(['readelf', '-lW', str(tree / program)])[0]
         assert 'INTERP' not in headers, f'{program} is not statically linked'
         built_programs[program] = (tree / program).read_bytes()
+    t.run(['tar', '-xf', f'{tree}.symbols.tar.gz', '--strip-components=1'])
+    server = t.server(binary=tree / 'cairn').start()
+    server.process.send_signal(signal.SIGABRT)
+    server.process.wait(HANG_S)
+    frames = re.findall(r'frame (\w+) in program', server.log())
+    assert 'server_main.c:' in t.run(['addr2line', '-ie', 'cairn.debug', *frames], input='')[0], server.log()
     parts = {c['name'] for c in json.loads((tree / 'sbom.cdx.json').read_text())['components']}
     assert {'glibc', 'openssl', 'libuv1', 'wslay', 'zlib'} <= parts, parts
     assert all(f'  {path.name}\n' in sums for path in images), sums

@@ -34,7 +34,7 @@ void arena_deinit(struct arena *a)
 
 void arena_reset(struct arena *a)
 {
-    while (a->head != NULL && a->head->next != NULL) {
+    while (a->head != NULL && (HAS_ASAN || a->head->next != NULL)) {
         struct arena_block *next = a->head->next;
         free(a->head);
         a->head = next;

@@ -44,6 +44,9 @@ struct pool {
 
 static size_t class_of(size_t size)
 {
+    if (HAS_ASAN) {
+        return POOL_NO_CLASS;
+    }
     if (size <= POOL_SMALL_MAX) {
         return size == 0 ? 0 : (size - 1) / POOL_STEP;
     }

@@ -10,6 +10,8 @@
  * blocks are carved contiguously from slabs and are always kept. All connections of one event loop
  * share a pool, so memory use follows the load and not the number of connections.
  *
+ * With AddressSanitizer, no block is recycled (base/README.md).
+ *
  * Thread: one. Tests: test/unit/base/pool_test.c.
  */
 #ifndef BASE_POOL_H
@@ -17,17 +19,14 @@
 
 #include <stddef.h>
 
-#include "base/asan.h"
 #include "base/assert.h"
-
-/* AddressSanitizer detects overruns only in blocks that come directly from malloc. */
-#define POOL_SLAB_TOTAL_BYTES (HAS_ASAN ? 0 : 2 << 20)
 
 struct pool;
 
 enum {
     POOL_BLOCK_MAX = 32 << 10,
     POOL_KEEP_BYTES = 4 << 20,
+    POOL_SLAB_TOTAL_BYTES = 2 << 20,
 };
 
 /* Creates an empty pool. */

@@ -9,16 +9,23 @@
 
 enum { GROUP_START = 3, GROUP_END = 4 };
 
-/* Skips from after a start-group tag to after the matching end-group tag, without recursion. */
-static bool skip_group(struct wire_scan *s)
+/* Skips from after a start-group tag to after the matching end-group tag, without recursion.
+ * Inlining it would give every scan its large stack frame. */
+__attribute__((noinline)) static bool skip_group(struct wire_scan *s)
 {
     uint32_t open[WIRE_GROUP_DEPTH_MAX];
     size_t depth = 0;
     open[depth++] = s->field;
     while (depth > 0) {
-        if (!wire_scan_tag(s)) {
+        uint64_t tag = 0;
+        if (!wire_scan_varint(s, &tag)) {
             return false;
         }
+        if (tag >> 3 == 0 || tag >> 3 > INT32_MAX) { /* protobuf-go's limit inside a group */
+            return wire_scan_fail(s, ERR_MALFORMED);
+        }
+        s->field = (uint32_t)(tag >> 3);
+        s->type = (enum wire_type)(tag & 7);
         if ((int)s->type == GROUP_START) {
             if (depth == ARRAY_LEN(open)) {
                 return wire_scan_fail(s, ERR_LIMIT);

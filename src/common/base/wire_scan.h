@@ -22,7 +22,8 @@
 #include "base/err.h"
 #include "base/slice.h"
 
-enum { WIRE_FIELD_MAX = (1 << 29) - 1, WIRE_GROUP_DEPTH_MAX = 256 };
+/* etcd copies unknown fields into Raft entries, so groups may be as deep as in protobuf-go. */
+enum { WIRE_FIELD_MAX = (1 << 29) - 1, WIRE_GROUP_DEPTH_MAX = 10001 };
 
 enum wire_type { WIRE_VARINT = 0, WIRE_I64 = 1, WIRE_LEN = 2, WIRE_I32 = 5 };
 

@@ -42,7 +42,7 @@ enum { OS_SLICE_SHORT_NS = 100000, OS_SLICE_DEFAULT = 0, OS_NICE_MAX = 19 };
  * it. A thread at the lowest priority (os_lower_priority) keeps the default. */
 void os_thread_slice_set(uint64_t ns);
 
-/* Starts a named thread with all signals blocked, so that the main thread receives them. */
+/* Starts a named thread that blocks all signals except faults, so the main thread receives them. */
 MUST_USE int os_pthread_create(pthread_t *out, const char *name, void *(*run)(void *arg),
                                void *arg);
 

@@ -56,8 +56,5 @@ void os_memory_trim(void)
 void os_memory_set_limit(uint64_t bytes)
 {
     const struct rlimit data = {bytes, bytes};
-    const struct rlimit none = {0, 0};
     (void)setrlimit(RLIMIT_DATA, &data);
-    /* hitting the limit aborts the process, and needs no core dump */
-    (void)setrlimit(RLIMIT_CORE, &none);
 }

@@ -1,6 +1,6 @@
 resolv_dep = cc.find_library('resolv')
 os_lib = static_library('cairn_os',
-  files('addr.c', 'memory.c', 'priority.c', 'cgroup.c', 'conn.c', 'connect.c', 'disk.c', 'env.c', 'errors.c', 'exec.c', 'failpoint.c',
+  files('addr.c', 'memory.c', 'priority.c', 'cgroup.c', 'conn.c', 'connect.c', 'crash.c', 'disk.c', 'env.c', 'errors.c', 'exec.c', 'failpoint.c',
     'failpoint_terms.c', 'host.c', 'workers.c', 'async_log.c', 'stdin_reader.c', 'listener.c', 'log_file.c', 'log_retention.c',
     'log_sink.c', 'lookup.c', 'reverse_dns.c', 'send_queue.c', 'resolve.c', 'dns_srv.c', 'terminal.c', 'thread.c', 'loop_monitor.c', 'port_owner.c',
     'user_file.c'),

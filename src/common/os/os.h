@@ -177,8 +177,8 @@ uint64_t os_memory_anonymous(void);
 void os_memory_trim(void);
 /* Returns the CPU time of this process in nanoseconds. */
 uint64_t os_cpu_ns(void);
-/* Limits the data segment (RLIMIT_DATA) and disables core dumps. Allocations beyond the limit fail,
- * which normally aborts the process. */
+/* Limits the data segment (RLIMIT_DATA). Allocations beyond the limit fail, which normally
+ * aborts the process. */
 void os_memory_set_limit(uint64_t bytes);
 /* Makes `to` a copy-on-write clone (reflink) of `from`, which takes almost no time or space. Both
  * must be files of an os environment. Returns ERR_UNSUPPORTED on any failure, such as no file

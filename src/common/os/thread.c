@@ -9,6 +9,7 @@
 #include <signal.h>
 
 #include "base/thread_role.h"
+#include "os/crash.h"
 #include "os/internal.h"
 
 struct os_thread {
@@ -52,14 +53,41 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
+struct thread_start {
+    void *(*run)(void *arg);
+    void *arg;
+    char signal_stack[OS_CRASH_STACK_BYTES];
+};
+
+/* Runs a thread whose faults reach the crash handler. All other signals stay blocked, so that the
+ * watchdog's SIGABRT reports the main thread. abort() unblocks SIGABRT for its caller. */
+static void *run_with_crash_reports(void *arg)
+{
+    static const int faults[] = {SIGBUS, SIGFPE, SIGILL, SIGSEGV, SIGSYS, SIGTRAP};
+    struct thread_start *start = arg;
+    stack_t old, stack = {.ss_sp = start->signal_stack, .ss_size = sizeof(start->signal_stack)};
+    ensure(sigaltstack(&stack, &old) == 0);
+    for (size_t i = 0; i < ARRAY_LEN(faults); i++) {
+        os_signal_block(faults[i], false);
+    }
+    void *result = start->run(start->arg);
+    (void)sigaltstack(&old, NULL);
+    mem_free(start);
+    return result;
+}
+
 int os_pthread_create(pthread_t *out, const char *name, void *(*run)(void *arg), void *arg)
 {
+    struct thread_start *start = mem_alloc(sizeof(*start));
+    start->run = run;
+    start->arg = arg;
     sigset_t all, old;
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &old);
-    int rc = pthread_create(out, NULL, run, arg);
+    int rc = pthread_create(out, NULL, run_with_crash_reports, start);
     pthread_sigmask(SIG_SETMASK, &old, NULL);
     if (rc != 0) {
+        mem_free(start);
         return os_fail_with(rc);
     }
     (void)pthread_setname_np(*out, name);

@@ -90,7 +90,7 @@ static struct replica_append *append_new(struct replica_appends *appends)
 static void append_recycle(struct replica_appends *appends, struct replica_append *a)
 {
     ensure(!list_node_is_linked(&a->node)); /* A3 */
-    if (appends->free_count >= REPLICA_FREE_APPENDS_MAX) {
+    if (HAS_ASAN || appends->free_count >= REPLICA_FREE_APPENDS_MAX) {
         append_free(a);
         return;
     }

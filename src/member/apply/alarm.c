@@ -25,7 +25,6 @@ struct schema_alarm apply_alarm_at(const struct apply *a, size_t i)
 
 bool apply_has_alarm(const struct apply *a, int32_t type)
 {
-    ensure(a->alarm_count <= APPLY_ALARMS_MAX);
     for (size_t i = 0; i < a->alarm_count; i++) {
         if (a->alarms[i].type == type) {
             return true;
@@ -42,7 +41,6 @@ bool apply_has_changed_alarms(const struct apply *a)
 static size_t alarm_find(const struct apply *a, struct schema_alarm alarm)
 {
     size_t i = 0;
-    ensure(a->alarm_count <= APPLY_ALARMS_MAX);
     while (i < a->alarm_count &&
            (a->alarms[i].member_id != alarm.member_id || a->alarms[i].type != alarm.type)) {
         i++;
@@ -63,10 +61,9 @@ static void append_row(struct buf *body, struct schema_alarm alarm)
 
 void apply_alarm_load(struct apply *a, struct schema_alarm alarm)
 {
-    if (alarm_find(a, alarm) < a->alarm_count || a->alarm_count >= APPLY_ALARMS_MAX) {
+    if (alarm_find(a, alarm) < a->alarm_count) {
         return;
     }
-    ensure(a->alarm_count < APPLY_ALARMS_MAX);
     a->alarms = mem_realloc(a->alarms, (a->alarm_count + 1) * sizeof(*a->alarms));
     a->alarms[a->alarm_count++] = alarm;
 }
@@ -81,11 +78,6 @@ static void activate(struct apply *a, struct schema_alarm alarm, struct buf *bod
         schema_put_alarm(a->o.backend, alarm); /* it becomes a manual alarm */
         a->alarms[i].is_by_quota = false;
     } else if (i == a->alarm_count) {
-        if (a->alarm_count == APPLY_ALARMS_MAX) {
-            /* an alarm beyond the limit is not stored either, because startup must be able to load
-             * all rows */
-            return;
-        }
         schema_put_alarm(a->o.backend, alarm);
         apply_alarm_load(a, alarm);
     }

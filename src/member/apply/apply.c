@@ -144,7 +144,6 @@ static uint64_t request_cost(const struct apply *a)
  * (peer-protocol 4.9). */
 static int check_alarms(const struct apply *a)
 {
-    ensure(a->alarm_count <= APPLY_ALARMS_MAX);
     if (a->alarm_count == 0 || a->is_v2) {
         return 0;
     }

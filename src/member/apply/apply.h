@@ -34,8 +34,6 @@
 #include "schema/schema.h"
 #include "wire/kv.h"
 
-enum { APPLY_ALARMS_MAX = 1024 };
-
 struct apply;
 
 struct apply_options {
@@ -147,7 +145,7 @@ void apply_encode_manual_alarm(struct buf *body, struct schema_alarm alarm, bool
 
 /* ---- replicated state ---- */
 
-/* Returns the number of active alarms, at most APPLY_ALARMS_MAX. */
+/* Returns the number of active alarms. */
 size_t apply_alarm_count(const struct apply *a);
 /* Returns active alarm `i`. */
 struct schema_alarm apply_alarm_at(const struct apply *a, size_t i);

@@ -202,7 +202,14 @@ static int entry_propose(struct core *c, struct core_member_change *r)
         .context = buf_slice(&json),
     };
     raftpb_conf_change_encode(&bytes, &cc, c->config.compat->rules->encoding);
-    int err = core_propose_change(c, &r->req, buf_slice(&bytes));
+    int err = membership_limits_check(core_members(c), &cc);
+    if (err == 0) {
+        err = core_propose_change(c, &r->req, buf_slice(&bytes));
+    } else {
+        log_warn("rejecting membership change; a cluster needs 1 to 64 voters and at most 64 "
+                 "learners",
+                 LOG_HEX("member-id", r->member_id));
+    }
     buf_deinit(&json);
     buf_deinit(&bytes);
     return err;

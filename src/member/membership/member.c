@@ -124,9 +124,7 @@ static void parse_strs(struct json_reader *r, struct strv *out)
     strv_deinit(out);
     if (json_array_begin(r)) {
         while (json_array_next(r)) {
-            if (out->count == MEMBER_URLS_MAX) {
-                (void)json_fail(r, ERR_LIMIT);
-            } else if (parse_text(r, &text)) {
+            if (parse_text(r, &text)) {
                 strv_add(out, buf_slice(&text));
             }
         }

@@ -14,7 +14,7 @@
  * Ownership: a member owns its strings, and a list owns its members. Adding or removing a member
  * invalidates pointers into the list.
  * Thread: any, one at a time; member_put on the main thread.
- * Limits: SCHEMA_MEMBERS_MAX, SCHEMA_REMOVED_MAX, MEMBER_URLS_MAX.
+ * Limits: SCHEMA_MEMBERS_MAX, SCHEMA_REMOVED_MAX.
  * Errors: ERR_RPC_* is a normal rejection. ERR_MALFORMED is invalid JSON; a member that applies
  * such an entry must halt.
  * See peer-protocol 1, 4.5, 4.7, 6.6; storage-formats 2.3; test/unit/membership/.
@@ -26,7 +26,8 @@
 #include "raft/types.h"
 #include "schema/schema.h"
 
-enum { MEMBER_URLS_MAX = 1024 };
+/* Limits for the peer URLs of one request. A committed entry from etcd may exceed them. */
+enum { MEMBER_URLS_MAX = 1024, MEMBER_URLS_BYTES_MAX = 64 << 10 };
 
 struct member {
     uint64_t id;
@@ -133,11 +134,17 @@ MUST_USE int membership_tx_replace(struct bolt_tx *tx, const struct membership *
 
 /* ---- configuration changes (peer-protocol 4.7) ---- */
 
+/* Checks that Raft can represent the result of a change. Returns 0,
+ * ERR_RPC_MEMBER_NOT_ENOUGH_STARTED if it removes the last voter, on which etcd panics, or above
+ * RAFT_MEMBERS_MAX, ERR_RPC_TOO_MANY_LEARNERS for a learner and ERR_RPC_NOT_CAPABLE for a voter. */
+MUST_USE int membership_limits_check(const struct membership *ms,
+                                     const struct raft_conf_change *cc);
+
 /* Validates a committed change, like etcd's ValidateConfigurationChange.
  *
  * Returns 0, ERR_RPC_MEMBER_NOT_FOUND (also for a removed ID), ERR_RPC_MEMBER_EXISTS,
- * ERR_RPC_PEER_URL_EXISTS, ERR_RPC_TOO_MANY_LEARNERS, ERR_RPC_MEMBER_NOT_LEARNER, or ERR_MALFORMED
- * for an invalid context. */
+ * ERR_RPC_PEER_URL_EXISTS, ERR_RPC_TOO_MANY_LEARNERS, ERR_RPC_MEMBER_NOT_LEARNER, ERR_MALFORMED
+ * for an invalid context, or an error of membership_limits_check. */
 MUST_USE int membership_conf_change_check(const struct membership *ms,
                                           const struct raft_conf_change *cc, size_t max_learners);
 

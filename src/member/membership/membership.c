@@ -270,6 +270,19 @@ static int check_context(const struct membership *ms, const struct raft_conf_cha
     return url_is_used(ms, &c->member.peer_urls, cc->node_id) ? ERR_RPC_PEER_URL_EXISTS : 0;
 }
 
+int membership_limits_check(const struct membership *ms, const struct raft_conf_change *cc)
+{
+    const struct member *m = membership_find(ms, cc->node_id);
+    size_t voters = membership_voter_count(ms);
+    if (cc->type == RAFT_CONF_REMOVE_NODE && m != NULL && !m->is_learner && voters == 1) {
+        return ERR_RPC_MEMBER_NOT_ENOUGH_STARTED;
+    }
+    if (cc->type == RAFT_CONF_ADD_LEARNER && ms->count - voters >= RAFT_MEMBERS_MAX) {
+        return ERR_RPC_TOO_MANY_LEARNERS;
+    }
+    return cc->type == RAFT_CONF_ADD_NODE && voters >= RAFT_MEMBERS_MAX ? ERR_RPC_NOT_CAPABLE : 0;
+}
+
 int membership_conf_change_check(const struct membership *ms, const struct raft_conf_change *cc,
                                  size_t max_learners)
 {
@@ -277,7 +290,8 @@ int membership_conf_change_check(const struct membership *ms, const struct raft_
         return ERR_RPC_MEMBER_NOT_FOUND;
     }
     if (cc->type == RAFT_CONF_REMOVE_NODE) {
-        return membership_find(ms, cc->node_id) != NULL ? 0 : ERR_RPC_MEMBER_NOT_FOUND;
+        return membership_find(ms, cc->node_id) != NULL ? membership_limits_check(ms, cc)
+                                                        : ERR_RPC_MEMBER_NOT_FOUND;
     }
     struct member_context c;
     int err = member_context_parse(cc->context, &c);
@@ -290,7 +304,7 @@ int membership_conf_change_check(const struct membership *ms, const struct raft_
         err = check_context(ms, cc, &c, max_learners);
     }
     member_context_deinit(&c);
-    return err;
+    return err != 0 ? err : membership_limits_check(ms, cc);
 }
 
 static enum member_effect apply_context(struct membership *ms, const struct raft_conf_change *cc,

@@ -7,7 +7,7 @@
  * bounded. The handlers are in peer/endpoints.h.
  *
  * Ownership: parsed results own their memory. Thread: any.
- * Limits: SCHEMA_MEMBERS_MAX members, MEMBER_URLS_MAX URLs each, MEMBER_BODY_MAX bytes per list.
+ * Limits: SCHEMA_MEMBERS_MAX members, MEMBER_BODY_MAX bytes per list.
  * Errors: ERR_MALFORMED, ERR_LIMIT; ERR_RPC_* for a recognized error response.
  * See peer-protocol 2.13; test/unit/membership/peer_body_test.c, test/fuzz/peer_body_fuzz.c.
  */

@@ -96,7 +96,7 @@ struct service_call *service_call_begin(struct service *s, struct grpc_call *cal
 
 static void call_recycle(struct service *s, struct service_call *sc)
 {
-    if (s->free_count >= SERVICE_POOL_MAX) {
+    if (HAS_ASAN || s->free_count >= SERVICE_POOL_MAX) {
         call_free(sc);
         return;
     }

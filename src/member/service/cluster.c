@@ -109,9 +109,12 @@ static int check_urls(const struct strv *in, struct strv *out)
         return ERR_RPC_MEMBER_BAD_URLS;
     }
     int err = 0;
+    size_t bytes = 0;
     for (size_t i = 0; err == 0 && i < in->count; i++) {
         struct buf url = BUF_INIT;
-        err = url_check(slice_cstr(in->items[i]), &url, NULL);
+        bytes += strlen(in->items[i]);
+        err = bytes > MEMBER_URLS_BYTES_MAX ? ERR_LIMIT
+                                            : url_check(slice_cstr(in->items[i]), &url, NULL);
         if (err == 0) {
             strv_add(out, buf_slice(&url));
         }

@@ -164,6 +164,9 @@ static void hash_kv_on_message(struct grpc_call *call, struct slice msg)
 
 enum { ALARM_GET = 0, ALARM_ACTIVATE = 1, ALARM_ACTION_MAX = 2 };
 
+/* Every write searches the alarms, so clients cannot raise any number of them. Members can. */
+enum { CLIENT_ALARMS_MAX = 1024 };
+
 struct alarm_req {
     uint64_t action;
     uint64_t member_id;
@@ -211,6 +214,12 @@ static void alarm_on_message(struct grpc_call *call, struct slice msg)
         return;
     }
     if (!service_authorize(call, a.action == ALARM_GET ? SERVICE_ANY_USER : SERVICE_ROOT)) {
+        return;
+    }
+    if ((uint32_t)a.action == ALARM_ACTIVATE &&
+        apply_alarm_count(core_apply(service_of(call)->core)) >= CLIENT_ALARMS_MAX) {
+        grpc_call_fail_code(call, GRPC_RESOURCE_EXHAUSTED,
+                            "cannot raise the alarm: too many are active; run `alarm disarm`");
         return;
     }
     /* Re-encoded as in etcd; see kv.c. */

@@ -243,7 +243,7 @@ void grpc_server_call_end(struct grpc_server *s, struct grpc_call *call)
 void grpc_server_call_release(struct grpc_server *s, struct grpc_call *call)
 {
     grpc_server_call_end(s, call);
-    if (s->free_count >= GRPC_FREE_CALLS_MAX) {
+    if (HAS_ASAN || s->free_count >= GRPC_FREE_CALLS_MAX) {
         call_free(s, call);
         return;
     }

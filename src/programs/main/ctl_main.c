@@ -6,6 +6,7 @@
 #include "ctl/ctl.h"
 #include "cli/compat_mode.h"
 #include "cli/wrap.h"
+#include "os/crash.h"
 #include "os/log_sink.h"
 #include "os/os.h"
 
@@ -164,6 +165,7 @@ int main(int argc, char **argv)
     struct os_options opts = {.no_workers = true};
     struct env *env;
     struct os_log_sink *sink;
+    os_crash_init();
     if (os_env_create(&opts, &env) != 0) {
         (void)!os_write(OS_STDERR, SLICE_LIT("Error: cannot start the event loop\n"));
         return CLI_RC_ERROR;

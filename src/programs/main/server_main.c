@@ -21,6 +21,7 @@
 #include "main/command_line_hints.h"
 #include "main/backup_verify_main.h"
 #include "config/sources.h"
+#include "os/crash.h"
 #include "os/log_sink.h"
 #include "os/os.h"
 #include "config/config.h"
@@ -494,6 +495,7 @@ static void heap_init(void)
 int main(int argc, char **argv)
 {
     struct program p = {.error = BUF_INIT};
+    os_crash_init();
     heap_init();
     if (proxy_is_command(argc, argv)) {
         return proxy_main(argc, argv);

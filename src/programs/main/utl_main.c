@@ -7,6 +7,7 @@
 #include "cli/compat_mode.h"
 #include "cli/wrap.h"
 #include "utl/cmds.h"
+#include "os/crash.h"
 #include "os/log_sink.h"
 #include "os/os.h"
 
@@ -100,6 +101,7 @@ int main(int argc, char **argv)
 {
     struct os_options opts = {.no_workers = true};
     struct env *env;
+    os_crash_init();
     if (os_env_create(&opts, &env) != 0) {
         (void)!os_write(OS_STDERR, SLICE_LIT("Error: cannot start the event loop\n"));
         return CLI_RC_ERROR;

@@ -116,7 +116,7 @@ static void slab_release(struct write_buffer *t, struct write_buffer_slab *s)
 {
     ensure(t->bytes >= s->len);
     t->bytes -= s->len;
-    if (s->cap == SLAB_BYTES && t->spare == NULL) {
+    if (!HAS_ASAN && s->cap == SLAB_BYTES && t->spare == NULL) {
         t->spare = s->data;
     } else {
         mem_free(s->data);

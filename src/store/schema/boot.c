@@ -71,8 +71,7 @@ int schema_bucket_walk(struct bolt_tx *tx, enum schema_bucket bucket,
 static int on_member(struct schema_boot *b, struct slice key, struct slice value)
 {
     struct schema_member_record m;
-    if (schema_id_parse(key, &m.id) != 0 || value.len > SCHEMA_VALUE_MAX ||
-        b->member_count == SCHEMA_MEMBERS_MAX) {
+    if (schema_id_parse(key, &m.id) != 0 || b->member_count == SCHEMA_MEMBERS_MAX) {
         return ERR_CORRUPT;
     }
     m.json = slice_make(arena_strndup(&b->arena, value.data, value.len), value.len);
@@ -94,7 +93,7 @@ static int on_removed(struct schema_boot *b, struct slice key, struct slice valu
 static int on_alarm(struct schema_boot *b, struct slice key, struct slice value)
 {
     struct schema_alarm a;
-    if (schema_alarm_decode(key, &a) != 0 || b->alarm_count == SCHEMA_ALARMS_MAX) {
+    if (schema_alarm_decode(key, &a) != 0) {
         return ERR_CORRUPT;
     }
     a.is_by_quota = slice_equal_cstr(value, SCHEMA_ALARM_BY_QUOTA);

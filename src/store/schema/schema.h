@@ -46,8 +46,6 @@ enum {
     SCHEMA_LEASE_KEY_BYTES = 8,
     SCHEMA_MEMBERS_MAX = 4096, /* far above RAFT_MEMBERS_MAX voters and learners */
     SCHEMA_REMOVED_MAX = 1 << 20,
-    SCHEMA_ALARMS_MAX = 1 << 16,
-    SCHEMA_VALUE_MAX = 1 << 20, /* bytes in a JSON value */
 };
 
 /* ---- encoding ---- */

@@ -346,20 +346,15 @@ static void alarms_are_persisted(void **state)
     assert_int_equal(apply_alarm_count(f->a), 2);
 }
 
-/* An alarm that does not fit in the in-memory table is not persisted either. */
-static void alarms_are_bounded(void **state)
+/* etcd has no limit, so a member that dropped an alarm would diverge. */
+static void alarms_are_unlimited(void **state)
 {
     struct fixture *f = *state;
-    for (uint64_t member = 0; member < APPLY_ALARMS_MAX; member++) {
+    for (uint64_t member = 0; member < 2000; member++) {
         assert_int_equal(run_alarm(f, 1, member, 9), 0);
     }
-    uint64_t position = backend_position(f->b);
-    assert_int_equal(run_alarm(f, 1, APPLY_ALARMS_MAX, 9), 0);
-    assert_int_equal(rows_in_body(f), 0);
-    assert_int_equal(backend_position(f->b), position);
-    assert_int_equal(run_alarm(f, 1, 3, 9), 0);
-    assert_int_equal(rows_in_body(f), 1);
-    assert_int_equal(apply_alarm_count(f->a), APPLY_ALARMS_MAX);
+    assert_int_equal(run_alarm(f, 1, 1, SCHEMA_ALARM_NOSPACE), 0);
+    assert_true(apply_has_alarm(f->a, SCHEMA_ALARM_NOSPACE));
 }
 
 static void loaded_alarms_take_effect(void **state)
@@ -684,7 +679,7 @@ int main(void)
         TEST(client_error_has_no_effect),
         TEST(malformed_entry_is_fatal),
         TEST(alarms_are_persisted),
-        TEST(alarms_are_bounded),
+        TEST(alarms_are_unlimited),
         TEST(loaded_alarms_take_effect),
         TEST(nospace_alarm_allows_freeing_space),
         TEST(corrupt_alarm_rejects_store_requests),

@@ -59,7 +59,7 @@ static void reuses_the_same_block(void **state)
     void *a = pool_alloc(p, 100);
     pool_free(p, a);
     void *b = pool_alloc(p, 120);
-    assert_ptr_equal(a, b); /* same size class */
+    assert_true(HAS_ASAN || a == b); /* same size class */
     uint8_t *z = pool_zalloc(p, 64);
     for (int i = 0; i < 64; i++) {
         assert_int_equal(z[i], 0);
@@ -86,7 +86,7 @@ static void small_blocks_are_contiguous(void **state)
             memset(blocks[i], (int)i, SIZE);
             adjacent += i > 0 && (uintptr_t)blocks[i] - (uintptr_t)blocks[i - 1] < NEAR;
         }
-        assert_true(round > 0 || adjacent >= POOL_SLAB_TOTAL_BYTES / NEAR);
+        assert_true(HAS_ASAN || round > 0 || adjacent >= POOL_SLAB_TOTAL_BYTES / NEAR);
         for (size_t i = COUNT; i-- > 0;) {
             assert_int_equal(blocks[i][0], (uint8_t)i);
             assert_int_equal(blocks[i][SIZE - 1], (uint8_t)i);

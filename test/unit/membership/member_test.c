@@ -152,6 +152,22 @@ static enum member_effect apply(struct membership *ms, enum raft_conf_change_typ
     return e;
 }
 
+/* Concurrent proposals can each pass the check before proposing. */
+static void committed_changes_fit_raft(void **state)
+{
+    (void)state;
+    struct membership ms;
+    membership_init(&ms);
+    for (uint64_t id = 1; id <= RAFT_MEMBERS_MAX; id++) {
+        (void)membership_add(&ms, &(struct member){.id = id});
+        assert_int_equal(check(&ms, RAFT_CONF_REMOVE_NODE, 1, NULL),
+                         id == 1 ? ERR_RPC_MEMBER_NOT_ENOUGH_STARTED : 0);
+        assert_int_equal(check(&ms, RAFT_CONF_ADD_NODE, 99, "{\"id\":99}"),
+                         id == RAFT_MEMBERS_MAX ? ERR_RPC_NOT_CAPABLE : 0);
+    }
+    membership_deinit(&ms);
+}
+
 /* The table of peer-protocol 4.7, row by row. */
 static void conf_changes_are_validated(void **state)
 {
@@ -299,6 +315,7 @@ int main(void)
         cmocka_unit_test(json_parsing_follows_go),
         cmocka_unit_test(ids_match_etcd),
         cmocka_unit_test(conf_changes_are_validated),
+        cmocka_unit_test(committed_changes_fit_raft),
         cmocka_unit_test(members_are_stored_and_loaded),
         cmocka_unit_test(strict_reconfig_checks),
     };

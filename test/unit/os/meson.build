@@ -8,3 +8,5 @@ test('os_cgroup', executable('os_cgroup_test', 'cgroup_test.c',
 
 test('os_clock_step', executable('os_clock_step_test', 'clock_step_test.c', link_args: ['-Wl,--wrap=clock_gettime'],
   include_directories: inc, dependencies: [os_dep, cmocka_dep]), suite: 'unit')
+
+executable('crasher', 'crasher.c', include_directories: inc, dependencies: os_dep)

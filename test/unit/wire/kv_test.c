@@ -256,15 +256,15 @@ static void test_group_depth_is_limited(void **state)
     (void)state;
     struct buf b = BUF_INIT;
     struct wire_put_req r;
-    for (int i = 0; i < WIRE_TXN_DEPTH_MAX; i++) {
+    for (int i = 0; i < WIRE_GROUP_DEPTH_MAX; i++) {
         buf_append_byte(&b, 0x0b);
     }
-    for (int i = 0; i < WIRE_TXN_DEPTH_MAX; i++) {
+    for (int i = 0; i < WIRE_GROUP_DEPTH_MAX; i++) {
         buf_append_byte(&b, 0x0c);
     }
     assert_int_equal(wire_put_req_decode(buf_slice(&b), &r), 0);
     buf_clear(&b);
-    for (int i = 0; i <= WIRE_TXN_DEPTH_MAX; i++) {
+    for (int i = 0; i <= WIRE_GROUP_DEPTH_MAX; i++) {
         buf_append_byte(&b, 0x0b);
     }
     assert_int_equal(wire_put_req_decode(buf_slice(&b), &r), ERR_LIMIT);
