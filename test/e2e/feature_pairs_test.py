@@ -62,7 +62,10 @@ def replace_under_load(c, m):
 def assert_backup_is_sound(c):
     backup(c, 'wait')
     backup(c, 'check', '--backup-key=backup.key')
-    until('a backup status without findings', lambda: c.ctl('backup', 'status', ok=False)[2] == 0)
+    try:
+        until('a backup status without findings', lambda: c.ctl('backup', 'status', ok=False)[2] == 0)
+    except AssertionError as e:
+        raise AssertionError(f'{e}\n{c.ctl("backup", "status", ok=False)}') from None
     assert not any(SECRET.encode() in f.read_bytes() for f in (c.t.dir / 'repository').rglob('*') if f.is_file())
 
 

@@ -11,7 +11,7 @@ import pytest
 from cairn_test import free_port, until
 from conditions import expect_cleared, expect_condition
 from requests_raw import KV, message
-from standby import (ROOT_USER, Source, Standby, backup_findings, change_twice, grant, granted_ttl, restore_source, rfc3339, run_faults,
+from standby import (ROOT_USER, Source, Standby, backup_findings, grant, granted_ttl, restore_source, rfc3339, run_faults,
                      value_of)
 
 
@@ -26,7 +26,6 @@ def test_standby_is_a_read_only_copy(t):
     t.processes.append(watch)
     lease = grant(caller, 600)
     caller.request(KV + 'Put', message((1, b'leased'), (2, b'v'), (3, lease)))
-    change_twice(caller, b'~')
     revision = s.assert_equal()[0]
     assert watch.stdout.readline() == 'PUT\n'
     assert s.json('get', '', '--prefix', '--consistency=s')['kvs'] == source.json('get', '', '--prefix')['kvs']
@@ -147,10 +146,9 @@ def test_restored_source_is_not_followed(t, writes, flags, reason):
 
 
 def test_compaction_at_the_newest_revision(t):
-    """It removes the first change of a key that the revision changed twice, which is not another history."""
     source = Source(t).create()
     s = Standby(source).start()
-    change_twice(source.caller(), b'~')
+    source.ctl('put', '~', '1')
     source.ctl('compaction', str(s.catch_up()), '--physical')
     s.kill()
     s.start().assert_equal()

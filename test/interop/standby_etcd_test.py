@@ -102,8 +102,9 @@ def test_backlog_above_the_message_limit(t):
     s.assert_equal()
 
 
-@pytest.mark.parametrize('version', ['3.5.16', '3.5', '3.6', '3.7'])
+@pytest.mark.parametrize('version', ['3.5.16', '3.5', '3.6', pytest.param('3.7', marks=pytest.mark.ci)])
 def test_resumes_at_a_compacted_revision(t, version):
+    """The compaction removes one change of a key that the revision changed twice, which is not another history."""
     source = Source(t, binary=str(t.reference(version)['etcd'])).create()
     s = Standby(source).start()
     for change in (lambda: change_twice(source.caller(), b'~'), lambda: source.ctl('del', '~')):

@@ -60,7 +60,7 @@ class Source(Cluster):
 
     def __init__(self, t, size=1, binary=None, args=(), has_auth=True):
         super().__init__(t, size=size, is_tls=True, binary=binary, args=['--bcrypt-cost=4', *args])
-        self.has_auth = has_auth
+        self.has_auth, self.is_etcd = has_auth, binary is not None
         for m in self.members:
             m.plain_port, m.relay = free_port(), Relay(t, m.client_port)
             m.args = [f'--listen-client-urls={m.url},http://127.0.0.1:{m.plain_port}']
@@ -216,7 +216,7 @@ def check_state_follows(source, is_on_request=True):
 
 
 def change_twice(caller, key):
-    """Puts and deletes `key`, which must be the last key, in one revision. The check for duplicate keys misses an open range."""
+    """Puts and deletes `key`, which must be the last key, in one revision. Only etcd accepts that: it overlooks an open range."""
     caller.request(KV + 'Txn', txn(success=[op_put(key, b'1'), op_delete(key, b'\0')]))
     caller.request(KV + 'Txn', txn(success=[op_put(key, b'2')]))
     caller.request(KV + 'Txn', txn(success=[op_delete(key, b'\0'), op_txn(txn(success=[op_put(key, b'3')]))]))
@@ -245,7 +245,7 @@ class Load:
             caller.request(KV + 'DeleteRange', message((1, key), (2, key[:-1] + b':')))
         elif kind == 1:
             caller.request(KV + 'Put', message((1, key), (2, value), (3, grant(caller, r.choice((2, 600))))))
-        elif kind == 2:
+        elif kind == 2 and self.source.is_etcd:
             change_twice(caller, b'~twice')
         elif kind == 3:
             caller.request(KV + 'Txn', txn(success=[op_put(key + b'/%d' % i, value) for i in range(10)]))

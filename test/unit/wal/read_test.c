@@ -191,12 +191,16 @@ static void entries_share_buffers(void **state)
     wal_fixture_init(&f);
     wal_fixture_create(&f, 8 << 20);
     wal_fixture_append(&f, 1, 20000, 1, 60, 20000);
-    assert_int_equal(wal_fixture_recover(&f, 0, 0), 0);
+    struct wal_contents c;
+    wal_contents_init(&c);
+    assert_int_equal(wal_read_range(&f.opts, 1, 20001, SIZE_MAX, NULL, &c), 0);
+    assert_int_equal(c.count, 20000);
     size_t owners = 0;
-    for (size_t i = 0; i < f.contents.count; i++) {
-        owners += i == 0 || f.contents.entries[i].owner != f.contents.entries[i - 1].owner ? 1 : 0;
+    for (size_t i = 0; i < c.count; i++) {
+        owners += i == 0 || c.entries[i].owner != c.entries[i - 1].owner ? 1 : 0;
     }
     assert_true(owners <= 4);
+    wal_contents_deinit(&c);
     wal_fixture_deinit(&f);
 }
 
