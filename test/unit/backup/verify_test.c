@@ -245,6 +245,20 @@ static void quorum_hash_needs_a_majority_of_all_members(void **state)
     }
 }
 
+static void two_verifications_can_publish_in_the_same_second(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1);
+    const struct backup_verify_result v = {.outcome = BACKUP_INTACT, .revision = 5};
+    struct buf error = BUF_INIT;
+    for (int i = 0; i < 4; i++) { /* the first lacks the repository's time */
+        assert_int_equal(backup_verify_publish(&w->fetch, timeline_of(w), &v, 1000, &error), 0);
+    }
+    assert_int_equal(error.len, 0);
+    buf_deinit(&error);
+    world_close(w);
+}
+
 static void backup_matches_the_member_despite_compactions(void **state)
 {
     (void)state;
@@ -541,6 +555,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(quorum_hash_needs_a_majority_of_all_members),
+        cmocka_unit_test(two_verifications_can_publish_in_the_same_second),
         cmocka_unit_test(backup_matches_the_member_despite_compactions),
         cmocka_unit_test(a_compacted_store_without_keys_is_verified),
         cmocka_unit_test(no_piece_is_uploaded_without_a_majority),

@@ -367,5 +367,9 @@ int backup_verify_publish(struct backup_fetch *f, struct backup_timeline timelin
     backup_seal_json(&f->trust, name, &json);
     int err = backup_fetch_put(f, name, buf_slice(&json), error);
     buf_deinit(&json);
+    if (err == ERR_EXISTS) { /* another verification recorded this result in the same second */
+        buf_clear(error);
+        return 0;
+    }
     return err;
 }
