@@ -5,4 +5,4 @@ import pytest
 
 @pytest.mark.parametrize('allocator', ['pool', 'arena'])
 def test_use_after_free_is_reported(t, allocator):
-    assert 'heap-use-after-free' in t.run([str(t.build / 'test/use_after_free'), allocator], ok=False)[1]
+    assert 'heap-use-after-free' in t.run([str(t.build / 'test' / 'use_after_free'), allocator], ok=False)[1]

@@ -209,7 +209,7 @@ class Test:
 
     def cold_reads(self):
         """Returns an environment in which half of a server's reads miss the kernel's page cache."""
-        return {'LD_PRELOAD': str((self.build / 'test/libcairn_cold_reads.so').resolve(strict=True))}
+        return {'LD_PRELOAD': str((self.build / 'test' / 'libcairn_cold_reads.so').resolve(strict=True))}
 
     def debian_program(self, name):
         """Returns the path of a program of DEBIAN_PACKAGES. The first use unpacks its package in the build directory."""

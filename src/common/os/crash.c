@@ -63,6 +63,7 @@ static _Unwind_Reason_Code write_frame(struct _Unwind_Context *context, void *ar
 static void on_report_timeout(int signo)
 {
     (void)signo;
+    /* NOLINTNEXTLINE(bugprone-signal-handler): it calls only async-signal-safe functions. */
     os_die_by_signal(fatal_signo);
 }
 
