@@ -124,6 +124,8 @@ MUST_USE int apply_authorize_txn(struct apply *a, const struct auth_info *identi
 MUST_USE int apply_authorize_request(struct apply *a, const struct auth_info *identity,
                                      uint32_t which, struct slice body,
                                      const struct wire_txn_req *txn);
+/* Returns true for requests about users, roles and authentication. */
+bool apply_is_auth_request(uint32_t which);
 /* Returns true if `txn` puts or deletes a key that the caller may not read. */
 bool apply_writes_unreadable(struct apply *a, const struct auth_info *identity,
                              const struct wire_txn_req *txn);

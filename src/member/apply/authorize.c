@@ -4,6 +4,7 @@
  * order, and the first failure is returned.
  */
 #include "apply/internal.h"
+#include "base/map.h"
 #include "base/thread_role.h"
 
 typedef int (*permission_check)(struct auth_store *s, const struct auth_info *identity,
@@ -11,7 +12,7 @@ typedef int (*permission_check)(struct auth_store *s, const struct auth_info *id
 
 /* Checks the lease's keys [lo, hi). This runs for every put with a lease, which may have a million
  * keys. Permission for the range from the first to the last key covers all of them; otherwise both
- * halves are checked. The cost therefore depends on the number of permissions, not of keys. */
+ * halves are checked. The number of checks therefore depends on the permissions, not on the keys. */
 static int authorize_key_span(struct apply *a, const struct auth_info *identity, int64_t id,
                               permission_check check, size_t lo, size_t hi)
 {
@@ -53,13 +54,15 @@ int apply_authorize_lease_read(struct apply *a, const struct auth_info *identity
     return authorize_lease_keys(a, identity, id, auth_check_read);
 }
 
-/* Attaching a key to a lease requires the same permission as revoking the lease. */
+/* Attaching a key to a lease requires the same permission as revoking the lease. `checked` collects
+ * the leases of a Txn, which can name one 100,000 times. It is NULL outside a Txn. */
 static int authorize_put(struct apply *a, const struct auth_info *identity,
-                         const struct wire_put_req *put)
+                         const struct wire_put_req *put, struct map *checked)
 {
     ensure(auth_is_enabled(a->o.auth));
     int err = auth_check_write(a->o.auth, identity, put->key, SLICE_NULL);
-    if (err == 0 && put->lease != 0) {
+    if (err == 0 && put->lease != 0 &&
+        (checked == NULL || map_put(checked, lessor_map_key(a->o.lessor, put->lease), a) == NULL)) {
         err = apply_authorize_lease_write(a, identity, put->lease);
     }
     if (err == 0 && put->prev_kv) {
@@ -88,8 +91,11 @@ static int authorize_op_delete(struct apply *a, const struct auth_info *identity
     return err != 0 ? err : auth_check_write(a->o.auth, identity, del->key, del->range_end);
 }
 
+static int authorize_txn(struct apply *a, const struct auth_info *identity,
+                         const struct wire_txn_req *txn, struct map *checked);
+
 static int authorize_ops(struct apply *a, const struct auth_info *identity,
-                         const struct wire_op *ops, size_t count)
+                         const struct wire_op *ops, size_t count, struct map *checked)
 {
     int err = 0;
     ensure(count == 0 || ops != NULL);
@@ -99,13 +105,27 @@ static int authorize_ops(struct apply *a, const struct auth_info *identity,
         case WIRE_OP_RANGE:
             err = auth_check_read(a->o.auth, identity, op->range.key, op->range.range_end);
             break;
-        case WIRE_OP_PUT: err = authorize_put(a, identity, &op->put); break;
+        case WIRE_OP_PUT: err = authorize_put(a, identity, &op->put, checked); break;
         case WIRE_OP_DELETE: err = authorize_op_delete(a, identity, &op->del); break;
-        case WIRE_OP_TXN: err = apply_authorize_txn(a, identity, op->txn); break;
+        case WIRE_OP_TXN: err = authorize_txn(a, identity, op->txn, checked); break;
         case WIRE_OP_NONE: break;
         }
     }
     return err;
+}
+
+static int authorize_txn(struct apply *a, const struct auth_info *identity,
+                         const struct wire_txn_req *txn, struct map *checked)
+{
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < txn->compare_count; i++) {
+        err =
+            auth_check_read(a->o.auth, identity, txn->compares[i].key, txn->compares[i].range_end);
+    }
+    if (err == 0) {
+        err = authorize_ops(a, identity, txn->success, txn->success_count, checked);
+    }
+    return err != 0 ? err : authorize_ops(a, identity, txn->failure, txn->failure_count, checked);
 }
 
 int apply_authorize_txn(struct apply *a, const struct auth_info *identity,
@@ -115,15 +135,10 @@ int apply_authorize_txn(struct apply *a, const struct auth_info *identity,
     if (!auth_is_enabled(a->o.auth)) {
         return 0;
     }
-    int err = 0;
-    for (size_t i = 0; err == 0 && i < txn->compare_count; i++) {
-        err =
-            auth_check_read(a->o.auth, identity, txn->compares[i].key, txn->compares[i].range_end);
-    }
-    if (err == 0) {
-        err = authorize_ops(a, identity, txn->success, txn->success_count);
-    }
-    return err != 0 ? err : authorize_ops(a, identity, txn->failure, txn->failure_count);
+    struct map checked = {0};
+    int err = authorize_txn(a, identity, txn, &checked);
+    map_deinit(&checked);
+    return err;
 }
 
 static bool ops_write_unreadable(struct apply *a, const struct auth_info *identity,
@@ -189,7 +204,7 @@ int apply_authorize_entry(struct apply *a)
     }
     const struct auth_info identity = apply_entry_identity(a);
     switch (a->req.which) {
-    case WIRE_INTERNAL_PUT: return authorize_put(a, &identity, &a->put);
+    case WIRE_INTERNAL_PUT: return authorize_put(a, &identity, &a->put, NULL);
     case WIRE_INTERNAL_DELETE_RANGE: return authorize_delete(a, &identity, &a->del);
     case WIRE_INTERNAL_TXN: return apply_authorize_txn(a, &identity, &a->txn);
     case WIRE_INTERNAL_STANDBY: return 0; /* no client can propose it */
@@ -210,7 +225,7 @@ int apply_authorize_request(struct apply *a, const struct auth_info *identity, u
     switch (which) {
     case WIRE_INTERNAL_PUT:
         err = wire_put_req_decode(body, &put);
-        err = err != 0 ? err : authorize_put(a, identity, &put);
+        err = err != 0 ? err : authorize_put(a, identity, &put, NULL);
         break;
     case WIRE_INTERNAL_DELETE_RANGE:
         err = wire_delete_req_decode(body, &del);

@@ -43,8 +43,6 @@ int apply_alarm_request(struct apply *a, struct buf *body, struct apply_result *
 int apply_cluster_request(struct apply *a, struct apply_result *out);
 /* Applies a v2 request. Only the cluster version and member attributes have an effect. */
 int apply_v2_request(struct apply *a, struct apply_result *out);
-/* Returns true for requests about users, roles and authentication. */
-bool apply_is_auth_request(uint32_t which);
 /* Returns the identity with which the current entry was proposed. */
 struct auth_info apply_entry_identity(const struct apply *a);
 /* Checks a UserGet or RoleGet: users may read their own record and their own roles. */

@@ -75,7 +75,14 @@ void core_report_applied(struct core *c, uint64_t id, const struct apply_result 
     }
 }
 
-static int apply_normal(struct core *c, const struct raft_entry *e)
+/* Returns true for the requests that may scan all users, tokens or alarms. They count no work. */
+static bool may_scan_a_table(uint32_t which)
+{
+    return which == WIRE_INTERNAL_ALARM ||
+           (apply_is_auth_request(which) && which != WIRE_INTERNAL_AUTHENTICATE);
+}
+
+static int apply_normal(struct core *c, const struct raft_entry *e, bool *out_ends_burst)
 {
     uint64_t id;
     int err = state_machine_apply_begin(c->machine, e, &id);
@@ -100,6 +107,7 @@ static int apply_normal(struct core *c, const struct raft_entry *e)
     if (res.is_v2 && v2store_is_user_write(e->data) && v2_check_stop(c, e->index)) {
         return ERR_UNSUPPORTED;
     }
+    *out_ends_burst = may_scan_a_table(res.which);
     count_applied(c, &res);
     core_report_applied(c, id, &res);
     core_applied_result(c, r, &res);
@@ -110,13 +118,13 @@ static int apply_normal(struct core *c, const struct raft_entry *e)
     return 0;
 }
 
-static int apply_entry(struct core *c, const struct raft_entry *e)
+static int apply_entry(struct core *c, const struct raft_entry *e, bool *out_ends_burst)
 {
     ensure(e->index == state_machine_applied(c->machine) + 1); /* I1 of core.h */
     if (e->type != RAFT_ENTRY_NORMAL) {
         FAILPOINT(beforeApplyOneConfChange);
         core_conf_change(c, e);
-        return 0;
+        return c->fatal;
     }
     FAILPOINT(beforeApplyOneEntryNormal);
     if (e->data.len == 0) {
@@ -125,7 +133,7 @@ static int apply_entry(struct core *c, const struct raft_entry *e)
         core_proposals_settle(c, e->term);
         return 0;
     }
-    return apply_normal(c, e);
+    return apply_normal(c, e, out_ends_burst);
 }
 
 bool core_apply_some(struct core *c)
@@ -136,7 +144,7 @@ bool core_apply_some(struct core *c)
     uint64_t work_end = counts->work + BURST_WORK;
     const struct raft_entry *e;
     while (!is_spent && (e = state_machine_next(c->machine)) != NULL) {
-        int err = apply_entry(c, e);
+        int err = apply_entry(c, e, &is_spent);
         is_partial = err == ERR_AGAIN;
         if (err == ERR_COLD || is_partial) {
             break;
@@ -146,7 +154,7 @@ bool core_apply_some(struct core *c)
             return false;
         }
         state_machine_advance(c->machine);
-        is_spent = ++count == CORE_APPLY_BURST || counts->work >= work_end;
+        is_spent = ++count == CORE_APPLY_BURST || is_spent || counts->work >= work_end;
     }
     if (count > 0) {
         ensure(state_machine_applied(c->machine) <=

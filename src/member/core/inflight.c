@@ -75,8 +75,8 @@ int core_admit(struct core *c, struct core_request *r)
     if (c->is_stopping || c->fatal != 0) {
         return core_stop_admit(c, r);
     }
-    bool has_capacity =
-        c->inflight.count <= LIMIT_PENDING_REQUESTS && c->inflight.bytes <= LIMIT_PENDING_BYTES;
+    bool has_capacity = r->is_liveness_probe || (c->inflight.count <= LIMIT_PENDING_REQUESTS &&
+                                                 c->inflight.bytes <= LIMIT_PENDING_BYTES);
     return has_capacity && !r->is_over_fair_share ? 0 : ERR_RPC_TOO_MANY_REQUESTS;
 }
 

@@ -68,6 +68,8 @@ struct core_request {
     void *user;
     /* reject it: the core is overloaded and this client exceeds its fair share */
     bool is_over_fair_share;
+    /* exempt from the limits of pending requests, so that a busy member is not restarted */
+    bool is_liveness_probe;
     uint64_t client; /* client ID; its proposals keep their order. 0: none */
 
     /* Private. */

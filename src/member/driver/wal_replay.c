@@ -7,6 +7,7 @@
 #include <inttypes.h>
 
 #include "base/limits.h"
+#include "core/db_access.h"
 
 enum { POLL_MS = 10, HEARTBEAT_MS = 100, ELECTION_MS = 1000, SEGMENT_BYTES = 1 << 20 };
 
@@ -21,6 +22,7 @@ struct replay {
     bool is_alone;              /* there is no other voter */
     bool has_applied_committed; /* boot_commit is applied */
     raft_index last_applied;    /* at the last poll */
+    uint64_t last_work;         /* the same for mvcc_counts.work, which advances within an entry */
     uint32_t idle_ms;           /* time without progress; stalls of the event loop do not count */
     int err;
     struct buf *error;
@@ -74,7 +76,9 @@ static void commit_all(struct replay *r, uint64_t leader)
 
 static bool is_stalled(struct replay *r, raft_index applied)
 {
-    r->idle_ms = applied == r->last_applied ? r->idle_ms + POLL_MS : 0;
+    uint64_t work = core_op_counts(driver_core(r->driver))->work;
+    r->idle_ms = applied == r->last_applied && work == r->last_work ? r->idle_ms + POLL_MS : 0;
+    r->last_work = work;
     r->last_applied = applied;
     return r->idle_ms >= WAL_REPLAY_STALL_MS;
 }

@@ -47,7 +47,7 @@ struct wal_replay_result {
 
 /* Replays the WAL, which must be in <data_dir>/member/wal, and closes the database. Blocks,
  * possibly for a long time. On failure, `error` has the reason. Returns an error of driver_open,
- * the member's fatal error, or ERR_TIMED_OUT if nothing was applied for WAL_REPLAY_STALL_MS. */
+ * the member's fatal error, or ERR_TIMED_OUT if apply made no progress for WAL_REPLAY_STALL_MS. */
 MUST_USE int wal_replay_run(const struct wal_replay_config *conf, struct wal_replay_result *out,
                             struct buf *error);
 

@@ -14,7 +14,7 @@
  * Ownership: a member owns its strings, and a list owns its members. Adding or removing a member
  * invalidates pointers into the list.
  * Thread: any, one at a time; member_put on the main thread.
- * Limits: SCHEMA_MEMBERS_MAX, SCHEMA_REMOVED_MAX.
+ * Limits: SCHEMA_MEMBERS_MAX.
  * Errors: ERR_RPC_* is a normal rejection. ERR_MALFORMED is invalid JSON; a member that applies
  * such an entry must halt.
  * See peer-protocol 1, 4.5, 4.7, 6.6; storage-formats 2.3; test/unit/membership/.
@@ -143,8 +143,9 @@ MUST_USE int membership_limits_check(const struct membership *ms,
 /* Validates a committed change, like etcd's ValidateConfigurationChange.
  *
  * Returns 0, ERR_RPC_MEMBER_NOT_FOUND (also for a removed ID), ERR_RPC_MEMBER_EXISTS,
- * ERR_RPC_PEER_URL_EXISTS, ERR_RPC_TOO_MANY_LEARNERS, ERR_RPC_MEMBER_NOT_LEARNER, ERR_MALFORMED
- * for an invalid context, or an error of membership_limits_check. */
+ * ERR_RPC_PEER_URL_EXISTS, ERR_RPC_TOO_MANY_LEARNERS, ERR_RPC_MEMBER_NOT_LEARNER,
+ * ERR_RPC_MEMBER_BAD_URLS for an update without usable URLs, ERR_MALFORMED for another invalid
+ * context, or an error of membership_limits_check. */
 MUST_USE int membership_conf_change_check(const struct membership *ms,
                                           const struct raft_conf_change *cc, size_t max_learners);
 

@@ -267,6 +267,9 @@ static int check_context(const struct membership *ms, const struct raft_conf_cha
     if (membership_find(ms, cc->node_id) == NULL) {
         return ERR_RPC_MEMBER_NOT_FOUND;
     }
+    if (c->member.peer_urls.count == 0) {
+        return ERR_RPC_MEMBER_BAD_URLS;
+    }
     return url_is_used(ms, &c->member.peer_urls, cc->node_id) ? ERR_RPC_PEER_URL_EXISTS : 0;
 }
 
@@ -295,8 +298,8 @@ int membership_conf_change_check(const struct membership *ms, const struct raft_
     }
     struct member_context c;
     int err = member_context_parse(cc->context, &c);
-    if (err != 0) {
-        return ERR_MALFORMED;
+    if (err != 0) { /* etcd proposes an update with any URLs, even with a NUL character */
+        return cc->type == RAFT_CONF_UPDATE_NODE ? ERR_RPC_MEMBER_BAD_URLS : ERR_MALFORMED;
     }
     if (c.member.id != cc->node_id) {
         err = ERR_MALFORMED;

@@ -201,9 +201,6 @@ static int parse_removed(struct walker *w)
     if (schema_id_parse(buf_slice(&w->path[2]), &id) != 0) {
         return ERR_MALFORMED;
     }
-    if (ms->removed_count == SCHEMA_REMOVED_MAX) {
-        return ERR_LIMIT;
-    }
     membership_mark_removed(ms, id);
     return 0;
 }

@@ -458,6 +458,7 @@ void service_probe(struct service *s, bool is_serializable, void (*on_done)(void
     p->read.range = &p->range;
     p->read.plan = &p->plan;
     p->read.is_serializable = is_serializable;
+    p->read.req.is_liveness_probe = is_serializable;
     p->read.req.on_reply = on_probe_reply;
     p->on_done = on_done;
     p->arg = arg;

@@ -196,6 +196,7 @@ void lease_keys_add(struct lease_keys *k, struct slice key)
     }
     block_put(k->blocks[at], slot, key);
     k->count++;
+    k->bytes += key.len;
     k->cursor_block = k->keys_before_cursor = 0;
 }
 
@@ -215,6 +216,7 @@ bool lease_keys_remove(struct lease_keys *k, struct slice key)
         return false;
     }
     k->count--;
+    k->bytes -= key.len;
     k->cursor_block = k->keys_before_cursor = 0;
     struct lease_block *b = k->blocks[at];
     if (b->count == 1) {
@@ -235,6 +237,10 @@ bool lease_keys_remove(struct lease_keys *k, struct slice key)
 struct slice lease_keys_at(struct lease_keys *k, size_t i)
 {
     ensure(i < k->count);
+    const struct lease_block *last = k->blocks[k->block_count - 1];
+    if (i == k->count - 1) { /* authorization alternates between the first and the last key */
+        return key_of(last, last->count - 1);
+    }
     while (i < k->keys_before_cursor) {
         k->keys_before_cursor -= k->blocks[--k->cursor_block]->count;
     }
@@ -247,7 +253,7 @@ struct slice lease_keys_at(struct lease_keys *k, size_t i)
 void lease_keys_check(const struct lease_keys *k)
 {
     struct slice last = SLICE_NULL;
-    size_t count = 0;
+    size_t count = 0, bytes = 0;
     for (size_t i = 0; i < k->block_count; i++) {
         const struct lease_block *b = k->blocks[i];
         ensure(b->count > 0); /* Y2 */
@@ -255,9 +261,10 @@ void lease_keys_check(const struct lease_keys *k)
             ensure(count == 0 || slice_compare(last, key_of(b, n)) < 0); /* Y1 */
             last = key_of(b, n);
             count++;
+            bytes += last.len;
         }
     }
-    ensure(count == k->count); /* Y3 */
+    ensure(count == k->count && bytes == k->bytes); /* Y3 */
 }
 
 /* ---- copies ---- */

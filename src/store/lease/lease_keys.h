@@ -11,7 +11,7 @@
  * Invariants:
  * Y1  Keys ascend within each block and across blocks.
  * Y2  No block is empty.
- * Y3  `count` is the total over all blocks.
+ * Y3  `count` and `bytes` are the totals over all blocks.
  *
  * Keys are copied in. Thread: main.
  */
@@ -31,6 +31,7 @@ struct lease_keys {
     size_t block_count;
     size_t block_cap;
     size_t count;
+    uint64_t bytes; /* total length of the keys */
     /* Cursor of lease_keys_at(): the last block used and the number of keys before it. */
     size_t cursor_block, keys_before_cursor;
 };
@@ -43,7 +44,7 @@ void lease_keys_deinit(struct lease_keys *k);
 void lease_keys_add(struct lease_keys *k, struct slice key);
 /* Removes `key`. Returns false if it is not present. */
 bool lease_keys_remove(struct lease_keys *k, struct slice key);
-/* Returns key `i` in byte order. Sequential access takes constant time. */
+/* Returns key `i` in byte order. Sequential access and the last key take constant time. */
 struct slice lease_keys_at(struct lease_keys *k, size_t i);
 /* Creates a copy that shares the blocks. */
 void lease_keys_copy(const struct lease_keys *k, struct lease_copy *out);

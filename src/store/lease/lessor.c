@@ -131,14 +131,14 @@ void lessor_destroy(struct lessor *l)
     mem_free(l);
 }
 
-static uint64_t id_key(const struct lessor *l, int64_t id)
+uint64_t lessor_map_key(const struct lessor *l, int64_t id)
 {
     return scramble_id(id, l->opts.hash_seed);
 }
 
 static struct lease *lease_find(const struct lessor *l, int64_t id)
 {
-    return map_get(&l->by_id, id_key(l, id));
+    return map_get(&l->by_id, lessor_map_key(l, id));
 }
 
 static struct lease *lease_add(struct lessor *l, int64_t id, int64_t ttl_s, int64_t remaining_s)
@@ -153,7 +153,7 @@ static struct lease *lease_add(struct lessor *l, int64_t id, int64_t ttl_s, int6
     expiry_set(l, lease, NEVER);
     lease_keys_init(&lease->keys);
     list_push_back(&l->all, &lease->node);
-    (void)map_put(&l->by_id, id_key(l, id), lease);
+    (void)map_put(&l->by_id, lessor_map_key(l, id), lease);
     l->count++;
     return lease;
 }
@@ -244,13 +244,14 @@ static uint64_t reserve_expiry_second(struct lessor *l, uint64_t first)
     const uintptr_t limit = LEASE_REVOKE_RATE * 3 / 4;
     uint64_t second = first;
     uintptr_t stored;
-    while ((stored = (uintptr_t)map_get(&l->expiries_per_second, id_key(l, (int64_t)second))) >
-           limit) {
+    while ((stored = (uintptr_t)map_get(&l->expiries_per_second,
+                                        lessor_map_key(l, (int64_t)second))) > limit) {
         second += stored - limit;
     }
-    (void)map_put(&l->expiries_per_second, id_key(l, (int64_t)second), (void *)(stored + 1));
+    (void)map_put(&l->expiries_per_second, lessor_map_key(l, (int64_t)second),
+                  (void *)(stored + 1));
     if (second > first) {
-        (void)map_put(&l->expiries_per_second, id_key(l, (int64_t)first),
+        (void)map_put(&l->expiries_per_second, lessor_map_key(l, (int64_t)first),
                       (void *)(limit + second - first));
     }
     return second;
@@ -426,7 +427,7 @@ int lessor_remove(struct lessor *l, int64_t id)
     }
     heap_remove(&l->by_expiry, &lease->in_expiry);
     heap_remove(&l->by_checkpoint, &lease->in_checkpoint);
-    (void)map_remove(&l->by_id, id_key(l, id));
+    (void)map_remove(&l->by_id, lessor_map_key(l, id));
     l->next_to_restart = l->next_to_restart == lease ? next_lease(l, lease) : l->next_to_restart;
     list_remove(&lease->node);
     ensure(l->count > 0);
@@ -501,6 +502,12 @@ size_t lessor_key_count(struct lessor *l, int64_t id)
 {
     struct lease *lease = lease_find(l, id);
     return lease == NULL ? 0 : lease->keys.count;
+}
+
+uint64_t lessor_key_bytes(struct lessor *l, int64_t id)
+{
+    struct lease *lease = lease_find(l, id);
+    return lease == NULL ? 0 : lease->keys.bytes;
 }
 
 struct slice lessor_key_at(struct lessor *l, int64_t id, size_t i)

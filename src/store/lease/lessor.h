@@ -91,6 +91,8 @@ bool lessor_attach(struct lessor *l, int64_t id, struct slice key);
 void lessor_detach(struct lessor *l, int64_t id, struct slice key);
 /* Returns the number of attached keys, or 0 for an unknown lease. */
 size_t lessor_key_count(struct lessor *l, int64_t id);
+/* Returns the total length of the attached keys, or 0 for an unknown lease. */
+uint64_t lessor_key_bytes(struct lessor *l, int64_t id);
 /* Returns attached key `i` in byte order. The lease must exist and have more than `i` keys. It is
  * valid until the lease's next attach or detach. */
 struct slice lessor_key_at(struct lessor *l, int64_t id, size_t i);
@@ -150,6 +152,9 @@ struct lease_info {
 /* Fills `out` for lease `id`. Returns ERR_RPC_LEASE_NOT_FOUND. */
 MUST_USE int lessor_info(const struct lessor *l, int64_t id, uint64_t now_ms,
                          struct lease_info *out);
+/* Returns a base/map key for lease `id` that clients cannot predict. Different IDs get different
+ * keys. */
+uint64_t lessor_map_key(const struct lessor *l, int64_t id);
 /* Returns the number of leases. */
 size_t lessor_count(const struct lessor *l);
 

@@ -83,7 +83,7 @@ static int on_removed(struct schema_boot *b, struct slice key, struct slice valu
 {
     (void)value;
     uint64_t id;
-    if (schema_id_parse(key, &id) != 0 || b->removed_count == SCHEMA_REMOVED_MAX) {
+    if (schema_id_parse(key, &id) != 0) {
         return ERR_CORRUPT;
     }
     PUSH(b, removed, removed_count, id);

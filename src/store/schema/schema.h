@@ -45,7 +45,6 @@ enum {
     SCHEMA_ID_KEY_MAX = 17, /* hex ID and NUL */
     SCHEMA_LEASE_KEY_BYTES = 8,
     SCHEMA_MEMBERS_MAX = 4096, /* far above RAFT_MEMBERS_MAX voters and learners */
-    SCHEMA_REMOVED_MAX = 1 << 20,
 };
 
 /* ---- encoding ---- */

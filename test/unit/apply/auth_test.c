@@ -185,6 +185,11 @@ static void lease_requires_access_to_its_keys(void **state)
     assert_int_equal(do_put(f, &roots), 0);
     f->user = "u"; /* can no longer revoke the lease */
     assert_int_equal(do_put(f, &mine), ERR_RPC_PERMISSION_DENIED);
+    struct wire_op puts[] = {{.kind = WIRE_OP_PUT, .put = {mine.key, .lease = LEASE + 1}},
+                             {.kind = WIRE_OP_PUT, .put = mine}};
+    const struct wire_txn_req t = {
+        .success = puts, .success_count = 1, .failure = puts + 1, .failure_count = 1};
+    assert_int_equal(do_txn(f, &t), ERR_RPC_PERMISSION_DENIED); /* each lease is checked */
     wire_append_u64(&body, 1, LEASE);
     assert_int_equal(run(f, WIRE_INTERNAL_LEASE_REVOKE, &body), ERR_RPC_PERMISSION_DENIED);
     assert_true(lessor_has(f->lessor, LEASE));

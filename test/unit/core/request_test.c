@@ -270,6 +270,10 @@ static void pending_requests_are_limited(void **state)
     }
     submit_put(&over, "k", SLICE_LIT("v"), false);
     expect_reply(&over, ERR_RPC_TOO_MANY_REQUESTS);
+    async_request_init(&over, CORE_BARRIER);
+    over.as.read.is_serializable = over.req.is_liveness_probe = true;
+    driver_submit(m.driver, &over.req);
+    expect_reply(&over, 0);
     sim_worker_hold(m.sim, ENV_THREAD_WAL, false);
     for (size_t i = 0; i < LIMIT_PENDING_REQUESTS; i++) {
         expect_reply(&w[i], 0);

@@ -199,6 +199,10 @@ static void conf_changes_are_validated(void **state)
     assert_int_equal(
         check(&ms, RAFT_CONF_UPDATE_NODE, 5, "{\"id\":5,\"peerURLs\":[\"http://b:1\"]}"),
         ERR_RPC_PEER_URL_EXISTS);
+    assert_int_equal(check(&ms, RAFT_CONF_UPDATE_NODE, 5, "{\"id\":5,\"peerURLs\":null}"),
+                     ERR_RPC_MEMBER_BAD_URLS);
+    assert_int_equal(check(&ms, RAFT_CONF_UPDATE_NODE, 5, "{\"id\":5,\"peerURLs\":[\"\\u0000\"]}"),
+                     ERR_RPC_MEMBER_BAD_URLS);
     assert_int_equal(check(&ms, RAFT_CONF_ADD_NODE, 8, "{"), ERR_MALFORMED);
     assert_int_equal(check(&ms, RAFT_CONF_ADD_NODE, 8, "{\"id\":9}"), ERR_MALFORMED);
 
