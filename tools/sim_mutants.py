@@ -93,7 +93,7 @@ MUTANTS = [
      [('src/store/mvcc/watch.c', 'watch_mark_unsynced(ws, w, first->rev.main);',
        'watch_mark_unsynced(ws, w, last->rev.main + 1);')]),
     ('lost-at-compaction', 'a watcher at a compacted revision continues instead of being canceled', 'compaction-on-delete',
-     [('src/store/mvcc/watch_history.c', 'if (w->next_rev < ws->store->compact_rev) {\n            cancel_compacted(ws, w);',
+     [('src/store/mvcc/watch_history.c', 'if (w->next_rev < ws->store->compact_rev) {\n            cancel(ws, w, ws->store->compact_rev, ERR_RPC_COMPACTED);',
        'if (w->next_rev < ws->store->compact_rev) {\n            w->next_rev = ws->rev + 1;')]),
     ('chunk-cut', '* a watcher skips the last revision of a chunk', 'watch-back-in-time',
      [('src/store/mvcc/watch_history.c', 'ws->chunk.to = buffered_from <= ws->chunk.to ? buffered_from - 1 : ws->chunk.to;',

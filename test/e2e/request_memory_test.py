@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that no KV request stops a member or takes it above --memory-limit, with more data than memory and cold caches."""
+import itertools
+
 import pytest
 
 import h2raw
 from cairn_test import until
 from cluster import Cluster
 from requests_raw import KV, VALUE, Caller, compare, message, op_delete, op_put, op_range, op_txn, tree, txn
-from watch_stream import fields
+from watch_stream import WatchStream, fields
 
 LIMIT_MIB = 128
 VALUE_BYTES = 100_000
@@ -63,18 +65,38 @@ def check(description, cluster, revision):
     assert max(peaks) < LIMIT_MIB, description
 
 
-@pytest.mark.parametrize('size, keys', [(1, 1500), pytest.param(3, 12_000, marks=pytest.mark.nightly)])
-def test_requests_stay_below_the_memory_limit(t, size, keys):
+def start(t, size, *args):
     # The election timeout determines the server's request timeout.
-    c = Cluster(t, size, args=['--memory-limit', str(LIMIT_MIB << 20), '--election-timeout', '15000'])
+    c = Cluster(t, size, args=['--memory-limit', str(LIMIT_MIB << 20), '--election-timeout', '15000', *args])
     for m in c.members:
         m.env = t.cold_reads()
-    port = c.start().members[0].client_port
+    return c.start()
+
+
+def watch(port, key, end, **options):
+    stream = WatchStream(port, window=1 << 30)
+    stream.create(key, end, **options)
+    assert stream.read().created
+    return stream
+
+
+def check_restart(cluster, revision):
+    for m in cluster.members:
+        m.kill()
+    check('restart after kill -9', cluster.start(), revision)
+    cluster.assert_equal()
+
+
+@pytest.mark.parametrize('size, keys', [(1, 1500), pytest.param(3, 12_000, marks=pytest.mark.nightly)])
+def test_requests_stay_below_the_memory_limit(t, size, keys):
+    c = start(t, size)
+    port = c.members[0].client_port
     writer = h2raw.Peer(('127.0.0.1', port))
     for first in range(0, keys, 10):
         writer.request(KV + 'Txn', txn(success=[op_put(b'k/%06d' % i, bytes(VALUE_BYTES)) for i in range(first, first + 10)]))
     revision = 1 + keys // 10
     check('load', c, revision)
+    few, every = watch(port, *FIRST_12_MB, prev=True), watch(port, *ALL, prev=True)
     for description, method, request, error, added in cases(revision):
         caller = Caller(port)
         code, result = caller.outcome(KV + method, request)
@@ -82,7 +104,42 @@ def test_requests_stay_below_the_memory_limit(t, size, keys):
         assert (code == 0) if error is None else (code != 0 and error in result), (description, code, str(result)[:200])
         revision += added
         check(description, c, revision)
-    for m in c.members:
-        m.kill()
-    check('restart after kill -9', c.start(), revision)
-    c.assert_equal()
+    assert [len(e['prev']['value']) for e in few.read().events] == [VALUE_BYTES] * 120
+    canceled = every.read()
+    assert canceled.canceled and canceled.compacted == revision + 1 and 'previous values' in canceled.reason
+    check('watches with prev_kv', c, revision)
+    check_restart(c, revision)
+
+
+@pytest.mark.parametrize('prefix', [b'k/', b'k/' + b'p' * 400], ids=['short', 'long'])
+def test_the_largest_lease_can_end(t, prefix):
+    c = start(t, 1)
+    port = c.members[0].client_port
+    caller, batch = Caller(port), 2000
+    caller.request('/etcdserverpb.Lease/LeaseGrant', message((1, 1000), (2, 7)))
+    for batches in itertools.count():
+        puts = [op_put(b'%s%06d' % (prefix, batches * batch + i), b'', (3, 7)) for i in range(batch)]
+        code, text = caller.outcome(KV + 'Txn', txn(success=nested(puts)))
+        if code != 0 or batches * batch >= 1_000_000:
+            break
+    assert 'use another lease' in text
+    assert 'use another lease' in caller.outcome(KV + 'Put', message((1, b'new'), (3, 7)))[1]
+    caller.request(KV + 'Put', message((1, prefix + b'000000'), (3, 7)))  # it is attached already
+    check(f'{batches * batch} keys', c, batches + 2)
+    streams = [watch(port, *ALL, prev=prev) for prev in (False, True)]
+    caller.request('/etcdserverpb.Lease/LeaseRevoke', message((1, 7)))
+    for response in (stream.read() for stream in streams):
+        assert len(response.events) == batches * batch or 'previous values' in response.reason
+    check('revoke', c, batches + 3)
+    check_restart(c, batches + 3)
+
+
+def test_long_keys_can_be_listed_but_not_deleted_at_once(t):
+    """The index stores their common prefix once. Up to version 3.6, keys_only also returns their leases."""
+    c = start(t, 1, '--compatibility-version=3.6')
+    caller, prefix = Caller(c.members[0].client_port), b'k/' + b'p' * 400
+    for first in range(0, 100_000, 2000):
+        caller.request(KV + 'Txn', txn(success=nested([op_put(b'%s%06d' % (prefix, first + i), b'') for i in range(2000)])))
+    assert len(c.ctl('get', 'k/', '--prefix', '--keys-only', '--command-timeout=60s')[0].split()) == 100_000
+    assert WRITE_REJECTED in caller.outcome(KV + 'DeleteRange', message((1, ALL[0]), (2, ALL[1])))[1]
+    check('list', c, 51)

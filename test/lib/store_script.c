@@ -229,9 +229,10 @@ static bool on_deliver(struct watcher *w, const struct watch_delivery *d)
     return true;
 }
 
-static void on_compacted(struct watcher *w, int64_t compact_rev)
+static void on_canceled(struct watcher *w, int64_t compact_rev, int cause)
 {
     struct client *c = container_of(w, struct client, watcher);
+    ensure(cause == ERR_RPC_COMPACTED);
     buf_printf(c->store->out, "%s is canceled: compact_revision=%" PRId64 "\n", c->name,
                compact_rev);
 }
@@ -275,7 +276,7 @@ static void client_close(struct client *c)
 
 static void cmd_watch(void *arg, const struct script_cmd *cmd, struct buf *out)
 {
-    static const struct watch_stream_ops ops = {on_deliver, on_compacted};
+    static const struct watch_stream_ops ops = {on_deliver, on_canceled};
     struct store *s = arg;
     struct client *c = client_named(s, cmd, "");
     struct slice key = slice_cstr(cmd->args[1].key);

@@ -89,7 +89,7 @@ class WatchStream:
     def __init__(self, port, window=1 << 20, headers=(), tls=False):
         self.client = Client(port, window=window, tls=tls)
         self.stream = self.client.call('/etcdserverpb.Watch/Watch', headers=headers)
-        self.bytes = b''
+        self.bytes = bytearray()
 
     def send(self, body):
         self.client.frame(DATA, 0, self.stream, message(body))
@@ -119,7 +119,7 @@ class WatchStream:
             if len(self.bytes) >= 5:
                 length = struct.unpack('>I', self.bytes[1:5])[0]
                 if len(self.bytes) >= 5 + length:
-                    data, self.bytes = self.bytes[5:5 + length], self.bytes[5 + length:]
+                    data, self.bytes = bytes(self.bytes[5:5 + length]), self.bytes[5 + length:]
                     return Response(data)
             kind, _, stream, payload = self.client.read_frame()
             assert stream != self.stream or self.stream not in self.client.ended, (kind, payload)

@@ -114,6 +114,16 @@ int core_check_memory(struct core *c, uint64_t response_bytes, uint64_t write_by
     return mvcc_check_memory(core_store(c), response_bytes, write_bytes);
 }
 
+int core_put_check_lease_size(struct core *c, const struct wire_put_req *req)
+{
+    return mvcc_put_check_lease_size(core_store(c), req);
+}
+
+int core_txn_check_lease_sizes(struct core *c, const struct wire_txn_req *req)
+{
+    return mvcc_txn_check_lease_sizes(core_store(c), req);
+}
+
 struct mvcc_txn_cost core_txn_cost(struct core *c, const struct auth_info *info,
                                    const struct wire_txn_req *req)
 {

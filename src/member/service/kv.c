@@ -48,11 +48,15 @@ static int put_check_cost(struct service_call *sc, const struct auth_info *ident
 {
     (void)identity;
     struct wire_put_req put;
-    if (!grpc_call_is_over_response_quota(sc->call) ||
-        wire_put_req_decode(sc->proposal.body, &put) != 0) {
+    if (wire_put_req_decode(sc->proposal.body, &put) != 0) {
         return 0;
     }
-    return check_response_size(sc->call, core_put_response_bytes(sc->service->core, &put));
+    struct core *core = sc->service->core;
+    int err = core_put_check_lease_size(core, &put);
+    if (err != 0 || !grpc_call_is_over_response_quota(sc->call)) {
+        return err;
+    }
+    return check_response_size(sc->call, core_put_response_bytes(core, &put));
 }
 
 static void put_on_message(struct grpc_call *call, struct slice msg)
@@ -71,7 +75,7 @@ static void put_on_message(struct grpc_call *call, struct slice msg)
     struct service_call *sc = proposal_begin(call, WIRE_INTERNAL_PUT, msg);
     sc->proposal.quota_cost = apply_put_cost(&put);
     sc->proposal.reject_err = mvcc_put_validate(&put);
-    sc->check_cost = put.prev_kv ? put_check_cost : NULL;
+    sc->check_cost = put.prev_kv || put.lease != 0 ? put_check_cost : NULL;
     service_call_propose(sc);
     buf_deinit(&canonical);
 }
@@ -187,10 +191,11 @@ static int txn_check_cost(struct service_call *sc, const struct auth_info *ident
     const struct wire_txn_req *t = &sc->txn;
     struct core *core = sc->service->core;
     bool is_wide = is_txn_wide(t);
-    if (!is_wide && !grpc_call_is_over_response_quota(sc->call)) {
-        return 0;
+    int err = core_txn_check_lease_sizes(core, t);
+    if (err != 0 || (!is_wide && !grpc_call_is_over_response_quota(sc->call))) {
+        return err;
     }
-    int err = check_response_size(sc->call, core_txn_response_bytes(core, t));
+    err = check_response_size(sc->call, core_txn_response_bytes(core, t));
     if (err != 0 || !is_wide) {
         return err;
     }

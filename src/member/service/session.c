@@ -442,16 +442,16 @@ static bool on_deliver(struct watcher *w, const struct watch_delivery *d)
     return true;
 }
 
-static void on_compacted(struct watcher *w, int64_t compact_rev)
+static void on_canceled(struct watcher *w, int64_t resume_rev, int cause)
 {
     struct session *session = container_of(w, struct session, watcher);
-    (void)compact_rev;
+    (void)resume_rev;
     if (!list_node_is_linked(&session->in_woken)) {
-        wake(session, ERR_RPC_COMPACTED);
+        wake(session, cause);
     }
 }
 
-static const struct watch_stream_ops stream_ops = {on_deliver, on_compacted};
+static const struct watch_stream_ops stream_ops = {on_deliver, on_canceled};
 
 void session_watch(struct session *session, struct slice key, struct slice end, int64_t rev,
                    unsigned events)

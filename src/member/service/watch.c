@@ -15,6 +15,7 @@
 #include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/limits.h"
+#include "base/log.h"
 #include "base/map.h"
 #include "base/scramble.h"
 #include "http/client_quota.h"
@@ -43,6 +44,7 @@ struct watches {
     struct list ended;             /* ended streams whose watches are not all removed yet */
     size_t creates_used;
     size_t removals_used;
+    uint64_t next_log_ms;    /* of cancellation_log */
     bool is_stopping;        /* the budgets no longer apply */
     struct grpc_part *parts; /* scratch array for the message being sent */
     size_t parts_cap;
@@ -192,7 +194,18 @@ static bool on_deliver(struct watcher *w, const struct watch_delivery *d)
     return true;
 }
 
-static void on_compacted(struct watcher *w, int64_t compact_rev)
+static void cancellation_log(struct watches *watches, int64_t rev, int cause)
+{
+    uint64_t now_ms = env_mono_ms(driver_env(watches->service->driver));
+    if (now_ms >= watches->next_log_ms) {
+        watches->next_log_ms = now_ms + LIMIT_REJECTION_LOG_MS;
+        log_warn("canceled a watch", LOG_I64("revision", rev), LOG_STR("error", err_text(cause)));
+    }
+}
+
+/* A compact revision is the only signal on which every client lists its keys again, so it is set for
+ * any cause. Without it, clients would resume at the same revision forever. */
+static void on_canceled(struct watcher *w, int64_t resume_rev, int cause)
 {
     const struct client_watch *cw = container_of(w, struct client_watch, w);
     struct watch_call *wc = call_of(w->stream);
@@ -201,11 +214,15 @@ static void on_compacted(struct watcher *w, int64_t compact_rev)
     }
     struct wire_watch_resp r = response_make(wc, cw->id, 0);
     r.canceled = true;
-    r.compact_revision = compact_rev;
+    r.compact_revision = resume_rev;
+    if (cause != ERR_RPC_COMPACTED) {
+        r.cancel_reason = slice_cstr(err_text(cause));
+        cancellation_log(wc->watches, resume_rev - 1, cause);
+    }
     response_send(wc, &r);
 }
 
-static const struct watch_stream_ops stream_ops = {on_deliver, on_compacted};
+static const struct watch_stream_ops stream_ops = {on_deliver, on_canceled};
 
 /* ---- progress ---- */
 

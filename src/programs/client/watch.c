@@ -263,10 +263,10 @@ static struct client_watch_response *response_copy(const struct client_watch *wa
 static void end_by_server(struct client_watch *watch, struct client_watch_response *a)
 {
     const struct wire_watch_resp *r = &a->resp;
-    if (r->compact_revision != 0) {
-        watch_end(watch, a, slice_cstr(err_text(ERR_RPC_COMPACTED)));
-    } else if (r->cancel_reason.len > 0) {
+    if (r->cancel_reason.len > 0) {
         watch_end(watch, a, r->cancel_reason);
+    } else if (r->compact_revision != 0) {
+        watch_end(watch, a, slice_cstr(err_text(ERR_RPC_COMPACTED)));
     } else {
         watch_end(watch, a, slice_cstr(err_text(ERR_RPC_FUTURE_REV)));
     }

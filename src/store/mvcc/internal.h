@@ -249,8 +249,6 @@ void plan_rows_destroy(struct mvcc_plan *plan);
 
 /* Appends to items[] and counts the item as loaded. */
 void plan_items_add(struct mvcc_plan *plan, struct mvcc_item item);
-/* Charges a plan that keeps all its items for their memory. Fails like memory_charge. */
-MUST_USE int plan_items_charge(struct mvcc_plan *plan);
 /* Appends a KeyValue to kv_bytes and returns its size. */
 uint32_t plan_kv_append(struct mvcc_plan *plan, struct wire_kv kv);
 /* Computes body_bytes from kvs_bytes and the trailer. */

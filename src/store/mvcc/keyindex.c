@@ -212,10 +212,10 @@ struct keysum keyindex_sum(const struct keyindex *x, const struct keyrange *r)
     struct keysum from = keytree_rank(&x->tree, r->key);
     struct keysum to = r->is_open_end ? x->tree.live : keytree_rank(&x->tree, r->end);
     if (to.count <= from.count) {
-        return (struct keysum){0, 0};
+        return (struct keysum){0};
     }
     ensure(to.bytes > from.bytes);
-    return (struct keysum){to.count - from.count, to.bytes - from.bytes};
+    return keysum_sub(to, from);
 }
 
 uint64_t keyindex_span(const struct keyindex *x, const struct keyrange *r, uint64_t max)

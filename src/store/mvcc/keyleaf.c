@@ -105,7 +105,7 @@ unsigned keyleaf_next_flagged(const struct keyleaf *l, unsigned i, unsigned bits
 
 struct keysum keyleaf_sum(const struct keyleaf *l, unsigned end)
 {
-    struct keysum sum = {0, 0};
+    struct keysum sum = {0};
     ensure(end <= l->node.count);
     for (unsigned i = 0; i < end; i++) {
         const uint8_t *p = keyleaf_entry_end(l, i);
@@ -115,10 +115,10 @@ struct keysum keyleaf_sum(const struct keyleaf *l, unsigned end)
             keyview_from_history(&v, keyleaf_history(p));
             one = keyview_sum(&v);
         } else {
-            one = keysum_of(packed_record_len(p));
+            size_t suffix_len = (size_t)(p - l->data) - l->offsets[i] - packed_fields_bytes(p);
+            one = keysum_of(l->node.prefix_len + suffix_len, packed_record_len(p));
         }
-        sum.count += one.count;
-        sum.bytes += one.bytes;
+        sum = keysum_add(sum, one);
     }
     return sum;
 }

@@ -26,11 +26,6 @@ static struct keyinner *inner_of(struct keynode *n)
     return (struct keyinner *)(void *)n;
 }
 
-static struct keysum sum_add(struct keysum a, struct keysum b)
-{
-    return (struct keysum){a.count + b.count, a.bytes + b.bytes};
-}
-
 /* ---- heads of inner nodes ---- */
 
 static struct slice sep_at(const struct keynode *n, unsigned i)
@@ -219,15 +214,15 @@ bool keytree_leaf_is_below(const struct keytree_path *path, struct slice end)
 
 struct keysum keytree_rank(const struct keytree *t, struct slice key)
 {
-    struct keysum sum = {0, 0};
+    struct keysum sum = {0};
     struct keytree_path p;
     descend(t, key, &p);
     for (unsigned h = 0; h < t->height; h++) {
         for (unsigned i = 0; i < p.child[h]; i++) {
-            sum = sum_add(sum, inner_of(p.inner[h])->sums[i]);
+            sum = keysum_add(sum, inner_of(p.inner[h])->sums[i]);
         }
     }
-    return sum_add(sum, keyleaf_sum(p.leaf, p.at));
+    return keysum_add(sum, keyleaf_sum(p.leaf, p.at));
 }
 
 void keytree_at_byte(const struct keytree *t, uint64_t offset, struct keyview *out)
@@ -289,12 +284,12 @@ void keytree_deinit(struct keytree *t)
 
 static struct keysum node_sum(struct keynode *n)
 {
-    struct keysum sum = {0, 0};
+    struct keysum sum = {0};
     if (n->is_leaf) {
         return keyleaf_sum(leaf_of(n), n->count);
     }
     for (unsigned i = 0; i < n->count; i++) {
-        sum = sum_add(sum, inner_of(n)->sums[i]);
+        sum = keysum_add(sum, inner_of(n)->sums[i]);
     }
     return sum;
 }
@@ -305,13 +300,12 @@ static void sums_change(struct keytree *t, const struct keytree_path *path, stru
 {
     ensure(t->live.count + after.count >= before.count);
     ensure(t->live.bytes + after.bytes >= before.bytes);
+    const struct keysum change = keysum_sub(after, before);
     for (unsigned i = 0; i < t->height; i++) {
         struct keysum *s = &inner_of(path->inner[i])->sums[path->child[i]];
-        s->count += after.count - before.count;
-        s->bytes += after.bytes - before.bytes;
+        *s = keysum_add(*s, change);
     }
-    t->live.count += after.count - before.count;
-    t->live.bytes += after.bytes - before.bytes;
+    t->live = keysum_add(t->live, change);
 }
 
 /* Updates the path and the parent after the leaf was reallocated. */
@@ -417,8 +411,7 @@ static void split_up(struct keytree *t, struct keytree_path *path, struct slice 
     for (unsigned i = t->height; i > 0; i--) {
         struct keyinner *n = inner_of(path->inner[i - 1]);
         unsigned at = path->child[i - 1] + 1u;
-        n->sums[at - 1].count -= sum.count;
-        n->sums[at - 1].bytes -= sum.bytes;
+        n->sums[at - 1] = keysum_sub(n->sums[at - 1], sum);
         if (n->node.count < FANOUT) {
             inner_insert(n, at, sep, right, sum);
             return;
@@ -453,7 +446,7 @@ void keytree_insert(struct keytree *t, struct keytree_path *path, struct keyview
     unsigned at = path->at;
     ensure(at <= l->node.count);
     t->key_count++;
-    sums_change(t, path, (struct keysum){0, 0}, keyview_sum(v));
+    sums_change(t, path, (struct keysum){0}, keyview_sum(v));
     if (l->node.count < FANOUT) {
         leaf_moved(t, path, keyleaf_insert(l, at, v));
         return;
@@ -498,7 +491,7 @@ bool keytree_append(struct keytree *t, struct keyleaf *leaf)
     }
     t->key_count += leaf->node.count;
     struct keysum sum = node_sum(&leaf->node);
-    sums_change(t, &path, (struct keysum){0, 0}, sum);
+    sums_change(t, &path, (struct keysum){0}, sum);
     if (n->count == 0) { /* the tree is empty */
         keyleaf_destroy(path.leaf);
         leaf_moved(t, &path, leaf);
@@ -554,7 +547,7 @@ static bool maybe_merge(struct keyinner *p, unsigned left)
     } else {
         inner_merge(inner_of(l), inner_of(r), p->seps[left + 1]);
     }
-    p->sums[left] = sum_add(p->sums[left], p->sums[left + 1]);
+    p->sums[left] = keysum_add(p->sums[left], p->sums[left + 1]);
     inner_remove(p, left + 1);
     return true;
 }
@@ -592,7 +585,7 @@ static void shrink_up(struct keytree *t, struct keytree_path *path)
 void keytree_remove(struct keytree *t, struct keytree_path *path, struct keysum before)
 {
     ensure(t->key_count > 0);
-    sums_change(t, path, before, (struct keysum){0, 0});
+    sums_change(t, path, before, (struct keysum){0});
     keyleaf_remove(path->leaf, path->at);
     t->key_count--;
     shrink_up(t, path);
@@ -655,8 +648,7 @@ static struct keysum node_check(struct keynode *n, unsigned height, struct check
     for (unsigned i = 0; i < n->count; i++) {
         child_check(in, i, c);
         struct keysum sum = node_check(in->children[i], height - 1, c);
-        ensure(sum.count == in->sums[i].count);
-        ensure(sum.bytes == in->sums[i].bytes);
+        ensure(memcmp(&sum, &in->sums[i], sizeof(sum)) == 0);
     }
     return node_sum(n);
 }
@@ -665,8 +657,7 @@ void keytree_check(const struct keytree *t)
 {
     struct check c = {BUF_INIT, false, 0};
     struct keysum sum = node_check(t->root, t->height, &c);
-    ensure(sum.count == t->live.count);
-    ensure(sum.bytes == t->live.bytes);
+    ensure(memcmp(&sum, &t->live, sizeof(sum)) == 0);
     ensure(c.key_count == t->key_count);
     buf_deinit(&c.last);
 }

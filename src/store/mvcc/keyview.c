@@ -5,7 +5,8 @@
 
 struct keysum keyview_sum(const struct keyview *v)
 {
-    return keyview_is_live(v) ? keysum_of(keyview_last(v)->len) : (struct keysum){0, 0};
+    return keyview_is_live(v) ? keysum_of(v->prefix.len + v->suffix.len, keyview_last(v)->len)
+                              : (struct keysum){0};
 }
 
 /* ---- key ---- */

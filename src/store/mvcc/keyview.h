@@ -34,10 +34,11 @@ struct keyview {
     struct keyrev revs[KEYVIEW_REVS_MAX + 1]; /* one extra slot for a put in progress */
 };
 
-/* Count of live keys and their encoded size in the `kvs` field of a RangeResponse. */
+/* Totals of live keys. */
 struct keysum {
     uint64_t count;
-    uint64_t bytes;
+    uint64_t bytes;     /* encoded size in the `kvs` field of a RangeResponse */
+    uint64_t key_bytes; /* length of the keys alone */
 };
 
 /* Returns the `count` revisions, oldest first. */
@@ -58,10 +59,28 @@ static inline bool keyview_is_live(const struct keyview *v)
     return v->version > 0;
 }
 
-/* Returns the totals for one live key whose newest record is `len` bytes long. */
-static inline struct keysum keysum_of(uint32_t len)
+/* Returns the size of a record of `len` bytes in the `kvs` field, with its tag and length. */
+static inline uint64_t kvs_field_bytes(uint32_t len)
 {
-    return (struct keysum){1, 1 + varint_len(len) + (uint64_t)len};
+    return 1 + varint_len(len) + (uint64_t)len;
+}
+
+/* Returns the totals for one live key whose newest record is `len` bytes long. */
+static inline struct keysum keysum_of(size_t key_len, uint32_t len)
+{
+    return (struct keysum){1, kvs_field_bytes(len), key_len};
+}
+
+/* Returns the totals of two disjoint sets of keys. */
+static inline struct keysum keysum_add(struct keysum a, struct keysum b)
+{
+    return (struct keysum){a.count + b.count, a.bytes + b.bytes, a.key_bytes + b.key_bytes};
+}
+
+/* Returns a - b, modulo 2^64. */
+static inline struct keysum keysum_sub(struct keysum a, struct keysum b)
+{
+    return (struct keysum){a.count - b.count, a.bytes - b.bytes, a.key_bytes - b.key_bytes};
 }
 
 /* Returns the key's contribution to the totals; zero if it is deleted. */

@@ -252,6 +252,9 @@ uint64_t mvcc_delete_write_bytes(const struct mvcc_store *s, const struct wire_d
  * ERR_RPC_RESPONSE_NEEDS_MEMORY or ERR_RPC_WRITE_NEEDS_MEMORY. */
 MUST_USE int mvcc_check_memory(const struct mvcc_store *s, uint64_t response_bytes,
                                uint64_t write_bytes);
+/* Returns ERR_RPC_LEASE_NEEDS_MEMORY if the put would add a key to a lease whose revocation already
+ * exceeds those limits, otherwise 0. The revocation itself cannot be rejected. */
+MUST_USE int mvcc_put_check_lease_size(const struct mvcc_store *s, const struct wire_put_req *req);
 /* Deletes the lease's keys in byte order as one revision, then removes the lease. Returns
  * ERR_RPC_LEASE_NOT_FOUND, or ERR_AGAIN like mvcc_apply_delete. */
 MUST_USE int mvcc_apply_lease_revoke(struct mvcc_store *s, int64_t lease_id);
@@ -345,6 +348,8 @@ struct mvcc_plan {
     struct mvcc_item inline_item;
     struct buf kv_bytes; /* keys_only: the encoded KeyValues of items[], in order */
     size_t kv_at;        /* offset of the current item in kv_bytes */
+    struct buf leases;   /* keeps_lease: a varint for each item that the build did not load */
+    size_t lease_at;     /* offset of the next one */
     struct buf range_end;
     struct buf scan_key;    /* where the build resumes */
     struct buf load_key;    /* where loading resumes */

@@ -9,8 +9,8 @@
  * - SINGLE: one lookup.
  * - LAZY (key order): the scan keeps the first refill_items items and only counts the rest, which
  *   are reloaded when needed. At the newest revision, without filters and within the limit, the
- *   tree's totals replace the scan. A keys_only plan with leases keeps all its items, because a
- *   later put would remove a lease from the index.
+ *   tree's totals replace the scan. A keys_only plan with leases keeps the lease of each such item,
+ *   because a later put would remove it from the index.
  * - SORTED: all matches become rows (range_sort.c).
  *
  * Invariants:
@@ -145,7 +145,7 @@ static bool single_build(struct mvcc_plan *p, struct slice key)
     p->items_cap = 1;
     p->item_count = 1;
     p->loaded = 1;
-    p->kvs_bytes = 1 + varint_len(item.len) + item.len;
+    p->kvs_bytes = kvs_field_bytes(item.len);
     plan_totals_set(p);
     return true;
 }
@@ -241,6 +241,7 @@ void mvcc_plan_end(struct mvcc_plan *plan)
         mem_free(plan->items);
     }
     buf_deinit(&plan->kv_bytes);
+    buf_deinit(&plan->leases);
     buf_deinit(&plan->range_end);
     buf_deinit(&plan->scan_key);
     buf_deinit(&plan->load_key);
@@ -262,16 +263,22 @@ static enum key_fields fields_of(const struct mvcc_plan *p)
 static int lazy_add(struct mvcc_plan *p, const struct keyview *v, struct mvcc_item item,
                     const struct wire_kv *kv)
 {
-    p->kvs_bytes += keysum_of(item.len).bytes;
-    if (p->keeps_lease || p->matched < p->store->opts.refill_items) {
+    p->kvs_bytes += kvs_field_bytes(item.len);
+    if (p->matched < p->store->opts.refill_items) {
         plan_items_add(p, item);
         if (p->keys_only) {
             wire_kv_encode(kv, buf_extend(&p->kv_bytes, item.len));
         }
-    } else if (p->matched == p->loaded) {
+        return 0;
+    }
+    if (p->matched == p->loaded) {
         keyview_copy_key(v, &p->load_key);
     }
-    return p->keeps_lease ? plan_items_charge(p) : 0;
+    if (!p->keeps_lease) {
+        return 0;
+    }
+    buf_append_varint(&p->leases, (uint64_t)kv->lease);
+    return memory_charge(p->store, &p->charged_bytes, p->leases.len);
 }
 
 /* Adds a match. `stored` has its lease and value, if the plan needs them. */
@@ -399,6 +406,17 @@ static void items_shift(struct mvcc_plan *p)
     }
 }
 
+static int64_t lease_next(struct mvcc_plan *p)
+{
+    uint64_t lease = 0;
+    if (p->keeps_lease) {
+        ensure(p->lease_at < p->leases.len);
+        p->lease_at +=
+            varint_get(p->leases.data + p->lease_at, p->leases.len - p->lease_at, &lease);
+    }
+    return (int64_t)lease;
+}
+
 void plan_load(struct mvcc_plan *plan, uint64_t want)
 {
     ensure(plan->is_built);
@@ -426,7 +444,7 @@ void plan_load(struct mvcc_plan *plan, uint64_t want)
         struct mvcc_item item = item_of(&state);
         if (plan->keys_only) {
             struct slice joined_key = keyview_key(&key, &plan->store->key_buf);
-            item.len = plan_kv_append(plan, kv_of(joined_key, &state, 0));
+            item.len = plan_kv_append(plan, kv_of(joined_key, &state, lease_next(plan)));
         }
         plan_items_add(plan, item);
         left--;

@@ -32,12 +32,6 @@ void plan_items_add(struct mvcc_plan *plan, struct mvcc_item item)
     plan->loaded++;
 }
 
-int plan_items_charge(struct mvcc_plan *plan)
-{
-    uint64_t bytes = plan->items_len * sizeof(*plan->items) + plan->kv_bytes.len;
-    return memory_charge(plan->store, &plan->charged_bytes, bytes);
-}
-
 uint32_t plan_kv_append(struct mvcc_plan *plan, struct wire_kv kv)
 {
     size_t len = wire_kv_size(&kv);
@@ -367,7 +361,7 @@ void mvcc_plan_chunk(struct mvcc_plan *plan, uint64_t max_request_bytes, struct 
     uint64_t bytes = 0;
     for (uint64_t i = 0; i < count; i++) {
         const struct mvcc_item *item = &plan->items[plan->item_at + i];
-        bytes += 1 + varint_len(item->len) + item->len;
+        bytes += kvs_field_bytes(item->len);
     }
     plan->is_chunked = true;
     plan->stop_at = plan->emitted + count;

@@ -131,7 +131,7 @@ int plan_rows_add(struct mvcc_plan *plan, struct mvcc_item item, const struct wi
 static void row_to_item(struct mvcc_plan *p, struct plan_row *row)
 {
     plan_items_add(p, row->item);
-    p->kvs_bytes += keysum_of(row->item.len).bytes;
+    p->kvs_bytes += kvs_field_bytes(row->item.len);
     if (row->kv_len > 0) {
         buf_append(&p->kv_bytes, row->data + row->value_len, row->kv_len);
     }
@@ -153,7 +153,8 @@ int plan_rows_sort(struct mvcc_plan *plan)
         }
     }
     plan_rows_destroy(plan);
-    return plan_items_charge(plan);
+    uint64_t bytes = plan->items_len * sizeof(*plan->items) + plan->kv_bytes.len;
+    return memory_charge(plan->store, &plan->charged_bytes, bytes);
 }
 
 void plan_rows_destroy(struct mvcc_plan *plan)

@@ -14,6 +14,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/limits.h"
+#include "lease/lessor.h"
 #include "mvcc/internal.h"
 #include "mvcc/txn.h"
 
@@ -21,7 +22,16 @@ enum {
     /* A change is in the write buffer, in its commit's pages, and partly in the index. */
     WRITE_COPIES = 3,
     WRITE_MEMORY_FACTOR = 2, /* of request_memory_max; only one write runs at a time */
+    /* Per deleted key, besides its length. The memory includes the events of a watch with prev_kv,
+     * and was measured with test_the_largest_lease_can_end. */
+    TOMBSTONE_FILE_BYTES = 40,
+    DELETE_MEMORY_BYTES = 400,
 };
+
+static bool write_fits(const struct mvcc_store *s, uint64_t write_bytes)
+{
+    return write_bytes / WRITE_MEMORY_FACTOR <= s->opts.request_memory_max;
+}
 
 int mvcc_check_memory(const struct mvcc_store *s, uint64_t response_bytes, uint64_t write_bytes)
 {
@@ -31,25 +41,60 @@ int mvcc_check_memory(const struct mvcc_store *s, uint64_t response_bytes, uint6
     if (response_bytes * RESPONSE_COPIES > s->opts.request_memory_max) {
         return ERR_RPC_RESPONSE_NEEDS_MEMORY;
     }
-    return write_bytes / WRITE_MEMORY_FACTOR > s->opts.request_memory_max
-               ? ERR_RPC_WRITE_NEEDS_MEMORY
-               : 0;
+    return write_fits(s, write_bytes) ? 0 : ERR_RPC_WRITE_NEEDS_MEMORY;
+}
+
+static uint64_t delete_memory(uint64_t count, uint64_t key_bytes)
+{
+    return WRITE_COPIES * key_bytes + count * DELETE_MEMORY_BYTES;
+}
+
+static struct keysum deleted_sum(const struct mvcc_store *s, const struct wire_delete_req *req)
+{
+    struct keyrange range = keyrange_make(req->key, req->range_end);
+    return write_range_sum(s, &range);
 }
 
 uint64_t mvcc_tombstone_bytes(const struct mvcc_store *s, const struct wire_delete_req *req)
 {
-    /* The index totals whole records. A key is no longer than its record, and rarely longer than
-     * KEY_BYTES. */
-    enum { KEY_BYTES = 96, OVERHEAD_BYTES = 40 };
-    struct keyrange range = keyrange_make(req->key, req->range_end);
-    struct keysum sum = write_range_sum(s, &range);
-    uint64_t keys = sum.count * KEY_BYTES;
-    return (sum.bytes < keys ? sum.bytes : keys) + sum.count * OVERHEAD_BYTES;
+    struct keysum sum = deleted_sum(s, req);
+    return sum.key_bytes + sum.count * TOMBSTONE_FILE_BYTES;
+}
+
+int mvcc_put_check_lease_size(const struct mvcc_store *s, const struct wire_put_req *req)
+{
+    struct lessor *l = s->opts.lessor;
+    struct keyindex_pos pos;
+    if (req->lease == 0 || write_fits(s, delete_memory(lessor_key_count(l, req->lease),
+                                                       lessor_key_bytes(l, req->lease)))) {
+        return 0;
+    }
+    keyindex_find(&s->index, req->key, &pos);
+    return pos.is_found && pos.view.lease == req->lease ? 0 : ERR_RPC_LEASE_NEEDS_MEMORY;
+}
+
+static int ops_check_lease_sizes(const struct mvcc_store *s, const struct wire_op *ops,
+                                 size_t count)
+{
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < count; i++) {
+        err = ops[i].kind == WIRE_OP_PUT   ? mvcc_put_check_lease_size(s, &ops[i].put)
+              : ops[i].kind == WIRE_OP_TXN ? mvcc_txn_check_lease_sizes(s, ops[i].txn)
+                                           : 0;
+    }
+    return err;
+}
+
+int mvcc_txn_check_lease_sizes(const struct mvcc_store *s, const struct wire_txn_req *req)
+{
+    int err = ops_check_lease_sizes(s, req->success, req->success_count);
+    return err != 0 ? err : ops_check_lease_sizes(s, req->failure, req->failure_count);
 }
 
 uint64_t mvcc_delete_write_bytes(const struct mvcc_store *s, const struct wire_delete_req *req)
 {
-    return WRITE_COPIES * mvcc_tombstone_bytes(s, req);
+    struct keysum sum = deleted_sum(s, req);
+    return delete_memory(sum.count, sum.key_bytes);
 }
 
 static uint64_t old_record_bytes(const struct mvcc_store *s, const struct wire_put_req *req)
@@ -65,8 +110,7 @@ uint64_t mvcc_put_response_bytes(const struct mvcc_store *s, const struct wire_p
 
 uint64_t mvcc_delete_response_bytes(const struct mvcc_store *s, const struct wire_delete_req *req)
 {
-    struct keyrange r = keyrange_make(req->key, req->range_end);
-    return req->prev_kv ? write_range_sum(s, &r).bytes : 0;
+    return req->prev_kv ? deleted_sum(s, req).bytes : 0;
 }
 
 static uint64_t range_bytes(const struct mvcc_store *s, const struct wire_range_req *req)

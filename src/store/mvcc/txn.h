@@ -53,6 +53,9 @@ void mvcc_txn_destroy(struct mvcc_txn *t);
 /* Like mvcc_put_response_bytes, for a Txn. */
 uint64_t mvcc_txn_response_bytes(struct mvcc_store *s, const struct wire_txn_req *req);
 
+/* Like mvcc_put_check_lease_size, for the puts of both branches. */
+MUST_USE int mvcc_txn_check_lease_sizes(const struct mvcc_store *s, const struct wire_txn_req *req);
+
 /* Like mvcc_put_grows, for the branch that would be taken now. If the index cannot predict the
  * branch, returns true if either one grows. */
 bool mvcc_txn_grows(struct mvcc_store *s, const struct wire_txn_req *req, int64_t slack_bytes);

@@ -107,7 +107,11 @@ static void deliver_synced(struct watchable_store *ws, struct watch_event *event
         struct watcher *w = ws->matched[i];
         const struct watch_event *first = &events[ws->refs[w->batch_first].event];
         const struct watch_event *last = &events[ws->refs[w->batch_last].event];
-        int err = watch_deliver(ws, w, events, last->rev.main);
+        /* Small events can have large previous values. The catch-up reads those in chunks. */
+        uint64_t prev_bytes = watch_missing_prev_bytes(ws, w, events);
+        bool fits = ws->flush_prev_bytes + prev_bytes <= ws->prev_bytes_max;
+        ws->flush_prev_bytes += fits ? prev_bytes : 0;
+        int err = fits ? watch_deliver(ws, w, events, last->rev.main) : ERR_AGAIN;
         if (err != 0) {
             watch_mark_unsynced(ws, w, first->rev.main);
             ws->err = err == ERR_AGAIN || err == ERR_COLD ? ws->err : err;
@@ -139,6 +143,7 @@ void watchable_flush(struct watchable_store *ws)
     struct watch_events *es = &ws->pending;
     int64_t now = mvcc_rev(ws->store);
     ws->visits = 0;
+    ws->flush_prev_bytes = 0;
     /* the first step of a multi-step write */
     while (es->len > 0 && es->items[es->len - 1].rev.main > now) {
         watch_hold(ws, &es->items[--es->len]);

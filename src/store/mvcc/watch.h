@@ -21,7 +21,8 @@
  * - I1: a synced watcher has received all its events from next_rev up to watchable_rev.
  * - I2: an unsynced watcher has received all its events below next_rev, and no others.
  * - I3: a revision is never split between deliveries.
- * - I4: a watcher whose cursor is below the compact revision is notified and deactivated.
+ * - I4: a watcher is canceled if its cursor is below the compact revision, or if the previous values
+ *   of its next revision exceed mvcc_options.request_memory_max.
  * - I5: a delivery's header_rev is below the watcher's next event, so a client can resume after it.
  *
  * Ownership: the caller owns watchers and streams, and removes them before freeing them.
@@ -40,7 +41,7 @@ enum {
     /* A chunk of history ends at WATCH_RESPONSE_REVS revisions or at this size, so it costs the
      * main thread about 0.4 ms for any value size. One large revision may exceed the size. */
     WATCH_CHUNK_BYTES = 1 << 20,
-    WATCH_PREV_BYTES = 2 << 20, /* it also ends at this size of the previous values */
+    WATCH_PREV_BYTES = 2 << 20, /* previous values per chunk, and per flush */
     /* Watcher-event pairs visited per flush, and per catch-up call. Each costs about 0.2 us
      * including delivery. */
     WATCH_VISITS_MAX = 1 << 14,
@@ -70,9 +71,9 @@ struct watch_stream_ops {
      * callbacks run inside watchable_flush or watchable_catch_up, and neither may add or remove
      * watchers. */
     bool (*deliver)(struct watcher *w, const struct watch_delivery *d);
-    /* The watcher's next revision was compacted. It gets no more events but must still be
-     * removed. */
-    void (*compacted)(struct watcher *w, int64_t compact_rev);
+    /* The watcher cannot get its events below `resume_rev`. `cause` is ERR_RPC_COMPACTED or
+     * ERR_RPC_EVENTS_NEED_MEMORY. It gets no more events but must still be removed. */
+    void (*canceled)(struct watcher *w, int64_t resume_rev, int cause);
 };
 
 /* The watchers of one client stream, which share its flow control. */
@@ -90,7 +91,7 @@ struct watcher {
     struct list_node in_interval;
     struct list_node in_stream;
     struct list_node in_queue;       /* in the list for its state (watch_internal.h) */
-    struct watch_interval *interval; /* NULL after compaction has canceled the watcher */
+    struct watch_interval *interval; /* NULL after the watcher was canceled */
     struct watch_stream *stream;
     int64_t next_rev;
     uint32_t batch_first; /* its chain of struct watch_ref during a delivery round */
@@ -151,7 +152,7 @@ void watch_stream_unblock(struct watchable_store *ws, struct watch_stream *s);
  * is delivered before the next flush. */
 void watcher_add(struct watchable_store *ws, struct watch_stream *s, struct watcher *w,
                  struct slice key, struct slice range_end, int64_t start_rev);
-/* Removes a watcher, including one that compaction has canceled. */
+/* Removes a watcher, including a canceled one. */
 void watcher_remove(struct watchable_store *ws, struct watcher *w);
 /* Returns true if the watcher has received everything up to watchable_rev and does not start at a
  * future revision. */
@@ -161,7 +162,7 @@ bool watcher_is_synced(const struct watchable_store *ws, const struct watcher *w
 int64_t watchable_rev(const struct watchable_store *ws);
 /* Returns the current revision of the underlying store. */
 int64_t watchable_store_rev(const struct watchable_store *ws);
-/* Returns the number of watchers, excluding those canceled by compaction. */
+/* Returns the number of watchers, excluding canceled ones. */
 size_t watchable_watcher_count(const struct watchable_store *ws);
 /* Returns the number of events delivered since startup. */
 uint64_t watchable_events_sent(const struct watchable_store *ws);

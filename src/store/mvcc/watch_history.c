@@ -182,7 +182,7 @@ void watchable_job_done(struct watchable_store *ws, struct watch_job *j)
 
 /* ---- cancellation ---- */
 
-static void cancel_compacted(struct watchable_store *ws, struct watcher *w)
+static void cancel(struct watchable_store *ws, struct watcher *w, int64_t resume_rev, int cause)
 {
     ensure(!w->is_synced);
     ensure(ws->unsynced_count > 0);
@@ -192,7 +192,7 @@ static void cancel_compacted(struct watchable_store *ws, struct watcher *w)
     w->interval = NULL;
     ws->unsynced_count--;
     ws->count--;
-    w->stream->ops->compacted(w, mvcc_compact_rev(ws->store));
+    w->stream->ops->canceled(w, resume_rev, cause);
 }
 
 /* ---- scheduling and delivery ---- */
@@ -258,7 +258,7 @@ static struct watcher *active_prune(struct watchable_store *ws)
         ensure(!w->is_synced);
         ensure(w->interval != NULL);
         if (w->next_rev < ws->store->compact_rev) {
-            cancel_compacted(ws, w);
+            cancel(ws, w, ws->store->compact_rev, ERR_RPC_COMPACTED);
         } else if (w->next_rev > ws->rev) {
             watch_mark_synced(ws, w);
         } else if (w->stream->is_blocked) {
@@ -271,27 +271,62 @@ static struct watcher *active_prune(struct watchable_store *ws)
 }
 
 /* Ends the chunk early if the previous values of the matched events are too large. A deletion has
- * a small record, so its size says nothing about them. Returns true if the chunk has changed. */
+ * a small record, so its size says nothing about them. The first revision always remains. Returns
+ * true if the chunk has changed. */
 static bool chunk_trim(struct watchable_store *ws)
 {
     struct watch_events *es = &ws->chunk.events;
     for (size_t i = 0; i < ws->matched_len; i++) {
-        const struct watcher *w = ws->matched[i];
-        for (uint32_t r = w->batch_first; w->wants_prev && r != UINT32_MAX; r = ws->refs[r].next) {
-            (void)watch_event_needs_prev(ws->store, &es->items[ws->refs[r].event]);
-        }
+        (void)watch_missing_prev_bytes(ws, ws->matched[i], es->items);
     }
-    size_t bytes = 0;
+    uint64_t bytes = 0;
+    size_t rev_start = 0;
     for (size_t i = 0; i < es->len; i++) {
-        if (bytes > ws->prev_bytes_max && es->items[i].rev.main != es->items[i - 1].rev.main) {
-            ws->chunk.to = es->items[i].rev.main - 1;
+        rev_start = es->items[i].rev.main == es->items[rev_start].rev.main ? rev_start : i;
+        bytes += es->items[i].prev_len;
+        if (bytes > ws->prev_bytes_max && rev_start > 0) {
+            ws->chunk.to = es->items[rev_start].rev.main - 1;
             watch_blocks_clear(&ws->chunk);
-            watch_events_truncate(es, i);
+            watch_events_truncate(es, rev_start);
             return true;
         }
-        bytes += es->items[i].prev_len;
     }
     return false;
+}
+
+/* Limits the memory for the previous values of one large revision. Watchers that do not fit get it
+ * in a later chunk. A watcher that would not fit alone is canceled. */
+static void chunk_limit_watchers(struct watchable_store *ws)
+{
+    const struct watch_events *es = &ws->chunk.events;
+    uint64_t max = ws->store->opts.request_memory_max, located = 0, used = 0;
+    for (size_t i = 0; i < es->len; i++) {
+        located += watch_event_prev_bytes(&es->items[i]);
+        used += es->items[i].with_prev != NULL ? watch_event_prev_bytes(&es->items[i]) : 0;
+    }
+    if (located <= max || es->items[0].rev.main != es->items[es->len - 1].rev.main) {
+        return;
+    }
+    size_t kept = 0;
+    for (size_t i = 0; i < ws->matched_len; i++) {
+        struct watcher *w = ws->matched[i];
+        uint64_t bytes = watch_missing_prev_bytes(ws, w, es->items);
+        w->has_batch = used + bytes <= max;
+        if (w->has_batch) {
+            used += bytes;
+            ws->matched[kept++] = w;
+        } else if (bytes <= max) {
+            watch_enqueue(ws, w);
+        } else {
+            cancel(ws, w, es->items[0].rev.main + 1, ERR_RPC_EVENTS_NEED_MEMORY);
+        }
+    }
+    ws->matched_len = kept;
+    /* The job reads every located value. chunk_encode locates those of the remaining watchers. */
+    for (size_t i = 0; i < es->len; i++) {
+        es->items[i].prev_state =
+            es->items[i].with_prev != NULL ? WATCH_PREV_LOCATED : WATCH_PREV_UNKNOWN;
+    }
 }
 
 /* Encodes the matched events that need prev_kv. Returns ERR_COLD, before any delivery, if a
@@ -385,6 +420,7 @@ static int chunk_deliver(struct watchable_store *ws)
         watch_match_end(ws);
         return 0; /* it is matched again */
     }
+    chunk_limit_watchers(ws);
     int err = chunk_encode(ws);
     err = err != 0 ? err : chunk_send(ws);
     watch_match_end(ws);

@@ -114,12 +114,13 @@ struct watchable_store {
     struct list runnable;               /* unblocked streams with waiting watchers */
     struct list active;
     size_t active_count;
-    size_t active_max;        /* WATCH_ACTIVE_MAX; tests lower these four limits */
-    size_t visits_max;        /* WATCH_VISITS_MAX */
-    size_t blocks_min_events; /* WATCH_BLOCKS_MIN_EVENTS */
-    size_t prev_bytes_max;    /* WATCH_PREV_BYTES */
-    size_t visits;            /* spent in the current flush or catch-up call */
-    bool is_oldest_next;      /* the next chunk starts at the longest-waiting watcher */
+    size_t active_max;         /* WATCH_ACTIVE_MAX; tests lower these four limits */
+    size_t visits_max;         /* WATCH_VISITS_MAX */
+    size_t blocks_min_events;  /* WATCH_BLOCKS_MIN_EVENTS */
+    size_t prev_bytes_max;     /* WATCH_PREV_BYTES */
+    size_t visits;             /* spent in the current flush or catch-up call */
+    uint64_t flush_prev_bytes; /* of previous values that the current flush has read */
+    bool is_oldest_next;       /* the next chunk starts at the longest-waiting watcher */
     size_t count;
     size_t unsynced_count;
     int64_t rev;
@@ -163,6 +164,11 @@ MUST_USE int watch_event_encoded(const struct mvcc_store *s, struct watch_event 
 /* Locates the event's previous value in the index. Returns true if it has one that is not yet
  * encoded. */
 bool watch_event_needs_prev(const struct mvcc_store *s, struct watch_event *e);
+/* Returns the approximate size of the event with its previous value, or 0 if none is located. */
+static inline uint64_t watch_event_prev_bytes(const struct watch_event *e)
+{
+    return e->prev_state == WATCH_PREV_LOCATED ? e->stored.len + e->prev_len : 0;
+}
 /* Encodes the event with `record`, and releases that. `err` is the result of reading it, which is
  * returned unless the value has been compacted. Thread: the one that owns the event. */
 MUST_USE int watch_event_set_prev(struct watch_event *e, int err, struct backend_record *record);
@@ -195,6 +201,10 @@ MUST_USE bool watch_match(struct watchable_store *ws, struct watch_event *events
                           size_t to);
 /* Matches the chunk against one unsynced watcher. */
 void watch_match_chunk(struct watchable_store *ws, struct watcher *w);
+/* Locates the previous values of the watcher's matched events, if it wants them. Returns the memory
+ * that those need which are not encoded yet. */
+uint64_t watch_missing_prev_bytes(const struct watchable_store *ws, const struct watcher *w,
+                                  struct watch_event *events);
 /* Delivers the watcher's matched events. Returns ERR_AGAIN if its stream is full, or an error of
  * watch_event_encoded. */
 MUST_USE int watch_deliver(struct watchable_store *ws, struct watcher *w,

@@ -245,6 +245,17 @@ void watch_match_end(struct watchable_store *ws)
 
 /* ---- delivery ---- */
 
+uint64_t watch_missing_prev_bytes(const struct watchable_store *ws, const struct watcher *w,
+                                  struct watch_event *events)
+{
+    uint64_t bytes = 0;
+    for (uint32_t r = w->batch_first; w->wants_prev && r != REF_END; r = ws->refs[r].next) {
+        struct watch_event *e = &events[ws->refs[r].event];
+        bytes += watch_event_needs_prev(ws->store, e) ? watch_event_prev_bytes(e) : 0;
+    }
+    return bytes;
+}
+
 static int ref_encoded(const struct watchable_store *ws, const struct watcher *w,
                        struct watch_event *events, uint32_t ref, struct watch_delivery *d,
                        struct rcbuf **out)

@@ -279,9 +279,9 @@ struct keysum write_range_sum(const struct mvcc_store *s, const struct keyrange 
     }
     struct keystate state;
     if (!keyindex_get(&s->index, r->key, KEYINDEX_NEWEST, &state)) {
-        return (struct keysum){0, 0};
+        return (struct keysum){0};
     }
-    return keysum_of(state.len);
+    return keysum_of(r->key.len, state.len);
 }
 
 /* The count ends the scan, so deleting a range again does not visit its tombstones. */

@@ -39,14 +39,15 @@ static bool on_deliver(struct watcher *w, const struct watch_delivery *d)
     return true;
 }
 
-static void on_compacted(struct watcher *w, int64_t compact_rev)
+static void on_canceled(struct watcher *w, int64_t resume_rev, int cause)
 {
     (void)w;
-    (void)compact_rev;
+    (void)resume_rev;
+    (void)cause;
     fail();
 }
 
-static const struct watch_stream_ops ops = {on_deliver, on_compacted};
+static const struct watch_stream_ops ops = {on_deliver, on_canceled};
 
 static struct watchable_store *hub(void)
 {

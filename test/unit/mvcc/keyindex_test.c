@@ -117,7 +117,7 @@ static void check_range(struct fixture *f, int from, int to, int64_t at)
     keyindex_iter_init(&it, &f->x, r.key, r.end, r.is_open_end, at);
     struct keyview key;
     struct keystate got;
-    struct keysum sum = {0, 0};
+    struct keysum sum = {0};
     for (int i = from; i < to; i++) {
         struct model_state want;
         if (!model_get(&f->keys[i], at, &want)) {
@@ -128,6 +128,7 @@ static void check_range(struct fixture *f, int from, int to, int64_t at)
         assert_int_equal(keyview_compare(&key, key_name(i, name)), 0);
         assert_int_equal(got.main, want.main);
         sum.count++;
+        sum.key_bytes += key_name(i, name).len;
         sum.bytes += 1 + varint_len(want.len) + want.len;
     }
     assert_false(keyindex_iter_next(&it, &key, &got));
@@ -135,6 +136,7 @@ static void check_range(struct fixture *f, int from, int to, int64_t at)
         struct keysum s = keyindex_sum(&f->x, &r);
         assert_int_equal(s.count, sum.count);
         assert_int_equal(s.bytes, sum.bytes);
+        assert_int_equal(s.key_bytes, sum.key_bytes);
     }
 }
 

@@ -143,7 +143,7 @@ static void test_read_only_and_serializable(void **state)
     arena_deinit(&a);
 }
 
-/* ---- naive implementation  ---- */
+/* ---- naive implementation ---- */
 
 struct sets {
     bool puts[256];

@@ -122,15 +122,21 @@ static bool on_deliver(struct watcher *base, const struct watch_delivery *d)
     return true;
 }
 
-static void on_compacted(struct watcher *base, int64_t compact_rev)
+static void on_canceled(struct watcher *base, int64_t resume_rev, int cause)
 {
     struct test_watcher *w = container_of(base, struct test_watcher, w);
-    assert_int_equal(compact_rev, t->world.compacted);
-    w->compacted = compact_rev;
+    if (t->world.store->opts.request_memory_max == UINT64_MAX) {
+        assert_int_equal(cause, ERR_RPC_COMPACTED);
+        assert_int_equal(resume_rev, t->world.compacted);
+    } else {
+        assert_int_equal(cause, ERR_RPC_EVENTS_NEED_MEMORY);
+        assert_int_equal(resume_rev, next_of(w)->main + 1);
+    }
+    w->compacted = resume_rev;
     t->compacted++;
 }
 
-static const struct watch_stream_ops ops = {on_deliver, on_compacted};
+static const struct watch_stream_ops ops = {on_deliver, on_canceled};
 
 static void setup(struct test_hub *th, uint64_t seed)
 {
@@ -413,6 +419,39 @@ static void test_previous_values_limit_a_chunk(void **state)
     teardown();
 }
 
+/* One delete, whose previous values fit in memory only for half of the keys. */
+static void test_previous_values_of_one_revision_are_bounded(void **state)
+{
+    (void)state;
+    enum { PARTS = 4, PART_KEYS = WORLD_KEYS / PARTS };
+    struct test_hub th;
+    setup(&th, 1);
+    th.world.hub->prev_bytes_max = 100;
+    th.world.store->opts.request_memory_max = 1000;
+    for (int k = 0; k < WORLD_KEYS; k++) {
+        put((const char *)world_key(k).data, "a value of more than thirty bytes");
+    }
+    for (int i = 0; i <= PARTS; i++) {
+        th.watchers[i].w.wants_prev = true;
+        watcher_open(&th.watchers[i], &th.streams[0], i % PARTS * PART_KEYS,
+                     i == PARTS ? WORLD_KEYS : (i + 1) * PART_KEYS, 0);
+    }
+    watcher_open(&th.watchers[PARTS + 1], &th.streams[0], 0, WORLD_KEYS, 0);
+    put("k00", "x");
+    assert_int_equal(
+        world_delete(&th.world, &(struct wire_delete_req){SLICE_LIT("k"), SLICE_LIT("l")}), 0);
+    int64_t rev = ++th.world.rev, sub = 0;
+    for (int k = 0; k < WORLD_KEYS; k++) {
+        model_add(&th.world, rev, &sub, k, true, "", 0);
+    }
+    drain();
+    assert_int_equal(th.compacted, 1);
+    assert_int_equal(th.watchers[PARTS].last_rev, rev - 1);
+    assert_int_equal(th.watchers[PARTS].compacted, rev + 1);
+    assert_int_equal(th.prevs, 2 + WORLD_KEYS);
+    teardown();
+}
+
 static void test_compacted_watcher_is_canceled(void **state)
 {
     (void)state;
@@ -522,6 +561,7 @@ int main(void)
         cmocka_unit_test(test_synced_watchers),
         cmocka_unit_test(test_slow_watcher_catches_up),
         cmocka_unit_test(test_previous_values_limit_a_chunk),
+        cmocka_unit_test(test_previous_values_of_one_revision_are_bounded),
         cmocka_unit_test(test_compacted_watcher_is_canceled),
         cmocka_unit_test(test_flush_work_is_bounded),
         cmocka_unit_test(test_unsynced_watchers_do_not_slow_writes),
