@@ -64,7 +64,14 @@ func (g *generator) keyOrEmpty() []byte {
 	return g.key()
 }
 
-func (g *generator) value() []byte { return values[g.rnd.Intn(len(values))] }
+// value returns large values in the uncached mode. Small ones would share the one page that every cache keeps.
+func (g *generator) value() []byte {
+	v := values[g.rnd.Intn(len(values))]
+	if g.isUncached && !g.oneIn(4) {
+		return append(bytes.Clone(v), make([]byte, 1500)...)
+	}
+	return v
+}
 
 func prefixEnd(p []byte) []byte {
 	for i := len(p) - 1; i >= 0; i-- {

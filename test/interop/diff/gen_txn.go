@@ -191,6 +191,10 @@ func (g *generator) readAfterWrite() *pb.TxnRequest {
 			write = deleteOp(g.txnDelete(&next))
 		}
 		r := g.txnRange()
+		if g.oneIn(2) { // only the newest revision shows the write
+			r = &pb.RangeRequest{}
+			r.Key, r.RangeEnd = g.span()
+		}
 		r.Limit = g.rnd.Int63n(4)
 		g.rangeSort(r)
 		t.Success = append(t.Success, write, rangeOp(r))
