@@ -11,9 +11,24 @@ import contextlib
 import pytest
 
 from requests_raw import KV, message, op_put, txn
-from unusual_clients import (KEEP_ALIVE, PUT, RANGE, ROUTES, WATCH, Grpc, JsonHttp1, LaggingPipeline, LaggingWatch,
-                             deployment, keep_alive_request, protocols, put_request, range_request, value_of,
-                             watch_request)
+from unusual_clients import (
+    KEEP_ALIVE,
+    PUT,
+    RANGE,
+    ROUTES,
+    WATCH,
+    Grpc,
+    JsonHttp1,
+    LaggingPipeline,
+    LaggingWatch,
+    deployment,
+    keep_alive_request,
+    protocols,
+    put_request,
+    range_request,
+    value_of,
+    watch_request,
+)
 from unusual_transport import TLS12, TLS13, Quirks
 from watch_stream import fields
 

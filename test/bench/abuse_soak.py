@@ -12,9 +12,9 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / 'lib')]
-from cairn_test import ROOT, Test  # noqa: E402
-from well_behaved_client import percentile_ms  # noqa: E402
-from swarm import AUTH_MODES, AbuseRun, cluster_of, measure_baseline, random_kinds  # noqa: E402
+from cairn_test import ROOT, Test
+from swarm import AUTH_MODES, AbuseRun, cluster_of, measure_baseline, random_kinds
+from well_behaved_client import percentile_ms
 
 PROGRESS_INTERVAL_S = 30
 

@@ -30,19 +30,18 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'lib'))
 sys.path.insert(0, str(HERE.parent / 'interop'))
-sys.path.insert(0, str(HERE.parent / 'e2e'))
-import bench_abuse  # noqa: E402
-import bench_backup  # noqa: E402
-import bench_kube  # noqa: E402
-import bench_size  # noqa: E402
-import bench_space  # noqa: E402
-import bench_standby  # noqa: E402
-import bench_usage  # noqa: E402
-import bench_watch  # noqa: E402
-import reference  # noqa: E402
-from cairn_test import Test  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from h2client import field  # noqa: E402
+import bench_abuse
+import bench_backup
+import bench_kube
+import bench_size
+import bench_space
+import bench_standby
+import bench_usage
+import bench_watch
+import reference
+from cairn_test import Test
+from cluster import Cluster
+from h2client import field
 
 HANG_S = 600
 SMALL_KEYS = 10_000

@@ -5,8 +5,8 @@ import time
 
 from abuse import KINDS, Abuse, fill
 from bench_watch import Figure
-from well_behaved_client import WellBehavedClient
 from endpoint import Endpoint
+from well_behaved_client import WellBehavedClient
 
 KEYS, CLIENTS = 100_000, 5
 PREFIX = 'abuse: '

@@ -5,7 +5,7 @@ import shutil
 import tempfile
 import time
 
-from backup_test import Writer
+from backups import Writer
 from bench_watch import Figure, metric
 from cluster import Cluster
 

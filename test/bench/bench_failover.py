@@ -16,11 +16,11 @@ import time
 
 TEST = pathlib.Path(__file__).resolve().parent.parent
 sys.path[:0] = [str(TEST / 'lib'), str(TEST / 'interop')]
-import failover  # noqa: E402
-import reference  # noqa: E402
-from cairn_test import ROOT, Test  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from network import network_of  # noqa: E402
+import failover
+import reference
+from cairn_test import ROOT, Test
+from cluster import Cluster
+from network import network_of
 
 WATCHES_PER_RUN = 20
 

@@ -15,7 +15,7 @@ import sys
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'lib'))
-from cairn_test import HANG_S, Test  # noqa: E402
+from cairn_test import HANG_S, Test
 
 OPS = ('put', 'get', 'txn')
 KEYS = 1000

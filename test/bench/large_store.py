@@ -23,11 +23,11 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'lib'))
 sys.path.insert(0, str(HERE.parent / 'interop'))
-import h2client  # noqa: E402
-import reference  # noqa: E402
-import large_store_operations  # noqa: E402
-from bench import cpu_s  # noqa: E402
-from cairn_test import ROOT, Test, free_port  # noqa: E402
+import h2client
+import large_store_operations
+import reference
+from bench import cpu_s
+from cairn_test import ROOT, Test, free_port
 
 MIB = 1 << 20
 GIB = 1 << 30

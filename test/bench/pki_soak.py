@@ -9,8 +9,8 @@ import pathlib
 import sys
 
 sys.path[:0] = [str(pathlib.Path(__file__).resolve().parent.parent / 'lib')]
-from cairn_test import ROOT, Test  # noqa: E402
-from pki import soak  # noqa: E402
+from cairn_test import ROOT, Test
+from pki import soak
 
 
 def main():

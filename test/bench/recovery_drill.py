@@ -22,11 +22,10 @@ import sys
 import time
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path[:0] = [str(HERE.parent / 'lib'), str(HERE.parent / 'e2e')]
-from backup_test import Writer, newest, wait_for_revision  # noqa: E402
-from cairn_test import HANG_S, Test  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from auto_restore_test import wait_for  # noqa: E402
+sys.path.insert(0, str(HERE.parent / 'lib'))
+from backups import Writer, newest, wait_for_revision
+from cairn_test import HANG_S, Test
+from cluster import Cluster
 
 VALUE_BYTES, BATCH = 1024, 12  # one batch fits in an HTTP/2 frame
 UPLOAD_HANG_S = 1800  # a first base backup of several GiB is slow
@@ -99,7 +98,7 @@ def check_guarantees(c, w, rev, old):
     shutil.move(delayed_member.data_dir, c.t.dir / 'new')
     shutil.move(old, delayed_member.data_dir)
     delayed_member.start()
-    wait_for(delayed_member, 'cluster ID mismatch')
+    delayed_member.wait_for_log('cluster ID mismatch')
     assert c.ctl('endpoint', 'health', members=[delayed_member], ok=False)[2] != 0
 
 

@@ -22,10 +22,10 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'lib'))
-import plot  # noqa: E402
-from bench import QUOTA, cpu_of, revision, status_mib  # noqa: E402
-from cairn_test import ROOT, Test, until  # noqa: E402
-from cluster import Cluster  # noqa: E402
+import plot
+from bench import QUOTA, cpu_of, revision, status_mib
+from cairn_test import ROOT, Test, until
+from cluster import Cluster
 
 GB = 1e9
 KEEP_FREE_BYTES = 15 * GB

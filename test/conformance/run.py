@@ -15,8 +15,9 @@ import time
 import verdict
 
 HERE = pathlib.Path(__file__).resolve().parent
-sys.path.insert(0, str(HERE.parent / 'interop'))
-import reference  # noqa: E402
+sys.path[:0] = [str(HERE.parent / 'interop'), str(HERE.parent / 'lib')]
+import reference
+from cairn_test import PROXY_ENV, environment
 
 TESTS_MODULE = 'go.etcd.io/etcd/tests/v3'
 ROOT_MODULE = 'go.etcd.io/etcd/v3'  # has the sample configuration file that one test reads
@@ -30,7 +31,7 @@ NETWORK_SETUP = {'TestEtcdPeerLocalAddr': 'ip address add 192.0.2.1/32 dev lo &&
 
 
 def go(*args):
-    return subprocess.run(['go', *args], cwd=HERE, check=True, stdout=subprocess.PIPE, text=True).stdout
+    return subprocess.run(['go', *args], cwd=HERE, check=True, stdout=subprocess.PIPE, text=True, env=environment(PROXY_ENV)).stdout
 
 
 def module_directory(module):
@@ -86,9 +87,8 @@ class Runner:
             (root / 'tests' / suite).mkdir(parents=True)
             (root / 'tests' / 'fixtures').symlink_to(self.fixtures)
             (root / self.sample.name).symlink_to(self.sample)
-            env = {k: v for k, v in os.environ.items() if not re.match(r'(?i)ETCD|CAIRN|GOFAIL|\w+_proxy$', k)}
             # The tests ignore a server's exit status, so only its output (EXPECT_DEBUG) reveals a failed assertion.
-            env.update(TMPDIR=temporary, RESULTS_DIR=str(self.results / 'reports'), EXPECT_DEBUG='1')
+            env = environment({'TMPDIR': temporary, 'RESULTS_DIR': str(self.results / 'reports'), 'EXPECT_DEBUG': '1'})
             try:
                 return subprocess.run(self.command(suite, test), cwd=root / 'tests' / suite, env=env, stdin=subprocess.DEVNULL,
                                       stdout=out, stderr=out, timeout=self.args.timeout + KILL_GRACE_S).returncode

@@ -10,9 +10,9 @@ import pytest
 
 import image
 from cairn_test import ROOT
-from compat_pin_test import check_built_in_pin
 from image_files import image_files
 from kube_node import ARCH, MANIFEST, images, start_nodes
+from version_pin import check_built_in_pin
 
 ADDRESS = '10.0.0.1'
 TALOS_CIPHERS = ','.join(f'TLS_ECDHE_{key}_WITH_{cipher}' for key in ('ECDSA', 'RSA')

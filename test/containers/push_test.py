@@ -8,14 +8,14 @@ import socket
 import subprocess
 
 import image
-from cairn_test import ROOT, free_port, until
+from cairn_test import PROXY_ENV, ROOT, free_port, until
 from image_files import image_layer, placeholder_tree
 
 ARCHES = ['amd64', 'arm64']
 
 
 def start_registry(t):
-    t.run([ROOT / 'tools/unpack_deb.sh', t.build / 'debian', 'docker-registry'])
+    t.run([ROOT / 'tools/unpack_deb.sh', t.build / 'debian', 'docker-registry'], env=PROXY_ENV)
     port = free_port()
     (t.dir / 'registry.yaml').write_text(json.dumps({
         'version': '0.1', 'storage': {'filesystem': {'rootdirectory': str(t.dir / 'registry')}},

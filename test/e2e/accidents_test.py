@@ -4,9 +4,8 @@ import re
 
 import pytest
 
-from auto_restore_test import failed_start_log, lose
 from cairn_test import until
-from cluster import Cluster
+from cluster import Cluster, lose
 
 
 def shrink_to_one(t, *args):
@@ -46,11 +45,11 @@ def test_added_machine_with_old_settings(t, has_backup):
     m1, m2, _ = c.members
     if has_backup:
         c.ctl('backup', 'wait', members=[m1])
-    follow_advice(c, failed_start_log(m2), 'member add')
+    follow_advice(c, m2.failed_start(), 'member add')
     c.ctl('put', 'b', '2', members=[m1])  # the advice has not cost the quorum
     for program, env in ('cairn', {'CAIRN_RESTORE': 'none'}), ('etcd', {}), ('cairn', {}):
         m2.binary, m2.env = str(t.bin(program)), env
-        log = failed_start_log(m2)
+        log = m2.failed_start()
         assert 'has added this machine' in log and not (m2.data_dir / 'member').exists(), log[-3000:]
     m2.initial = ('existing', re.search(r'ETCD_INITIAL_CLUSTER=([^"\s]+)', log)[1])
     promote(c, m2.start())
@@ -68,7 +67,7 @@ def start_m2_unnoticed(t):
 
 
 def test_two_empty_machines_do_not_form_a_cluster(t):
-    assert 'this machine is not one of its members' in failed_start_log(start_m2_unnoticed(t).members[2])
+    assert 'this machine is not one of its members' in start_m2_unnoticed(t).members[2].failed_start()
 
 
 def test_cluster_id_mismatch_is_named(t):
@@ -114,5 +113,5 @@ def test_an_unmounted_wal_directory_is_not_a_lost_member(t):
     m.stop()
     (t.dir / 'wal').rename(t.dir / 'elsewhere')
     (t.dir / 'wal').mkdir()
-    log = failed_start_log(m)
+    log = m.failed_start()
     assert 'there is no WAL in' in log and 'member replace' not in log, log[-3000:]

@@ -12,26 +12,12 @@ import subprocess
 import urllib.request
 
 import h2raw
-from auth_test import ALICE, ARGS, ROOT, populate
+from accounts import ALICE, ROOT, audited, lines, populate
 from cairn_test import HANG_S, until
 from cluster import Cluster
 from conditions import expect_cleared, expect_condition
-from requests_raw import KV, Caller, op_put, op_range, op_txn, tree, txn as txn_of, user
-
-
-def audited(t, *args, name='default'):
-    s = t.server(name=name)
-    s.audit = t.dir / 'log' / f'{name}-audit.log'
-    s.args = ['--audit-log', str(s.audit), *ARGS, *args]
-    return s.start()
-
-
-def lines(s, **want):
-    """Returns the audit records that have the given field values. The log is only complete after the member has
-    exited.
-    """
-    got = [json.loads(x) for x in s.audit.read_text().split('\n')[:-1]]
-    return [x for x in got if all(x.get(k) == v for k, v in want.items())]
+from requests_raw import KV, Caller, op_put, op_range, op_txn, tree, user
+from requests_raw import txn as txn_of
 
 
 def test_writes_are_logged_without_values(t):

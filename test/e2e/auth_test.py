@@ -11,57 +11,23 @@ import subprocess
 import threading
 import time
 
-from cairn_test import HANG_S
+from accounts import ALICE, ARGS, DENIED, EMPTY, ROOT, expect_error, populate
+from cairn_test import HANG_S, until
 from cluster import Cluster
 from login import login
 from watch_stream import WatchStream
 
 BINARY = os.environ.get('AUTH_TEST_BINARY')
-ARGS = ['--bcrypt-cost', '4']
-ROOT = ('--user', 'root:rpw')
-ALICE = ('--user', 'alice:apw')
-DENIED = 'etcdserver: permission denied'
-EMPTY = 'etcdserver: user name is empty'
 BAD_TOKEN = 'etcdserver: invalid auth token'
 BAD_LOGIN = 'etcdserver: authentication failed, invalid user ID or password'
-
-
-def expect_error(run, text, *args, **kw):
-    _, err, rc = run(*args, ok=False, **kw)
-    assert rc != 0 and text in err, (args, rc, err)
 
 
 def server(t, *args, **kw):
     return t.server(args=[*ARGS, *args], binary=BINARY, **kw)
 
 
-def populate(run):
-    """Creates root and alice and enables authentication. alice may read and write [a, c), and read p* and all keys
-    from x on.
-    """
-    run('user', 'add', 'root:rpw')
-    run('user', 'grant-role', 'root', 'root')
-    run('user', 'add', 'alice:apw')
-    run('role', 'add', 'r')
-    run('user', 'grant-role', 'alice', 'r')
-    run('role', 'grant-permission', 'r', 'readwrite', 'a', 'b')
-    run('role', 'grant-permission', 'r', 'readwrite', 'b', 'c')
-    run('role', 'grant-permission', 'r', 'read', 'p', '--prefix')
-    run('role', 'grant-permission', 'r', 'read', 'x', '--from-key')
-    for key in ('a', 'b', 'c', 'p1', 'x', 'z'):
-        run('put', key, 'v')
-    run('auth', 'enable')
-
-
 def with_token(token):
     return '--auth-jwt-token', token
-
-
-def wait_for(description, cond):
-    end = time.monotonic() + HANG_S
-    while not cond():
-        assert time.monotonic() < end, f'timed out waiting for: {description}'
-        time.sleep(0.1)
 
 
 def test_enable_and_disable(t):
@@ -215,7 +181,7 @@ def test_token_invalidation_and_expiry(t):
     def has_expired():
         time.sleep(4)  # unused for longer than the TTL and a tick
         return s.ctl(*with_token(alice), 'get', 'a', ok=False)[2] != 0
-    wait_for('the token expires', has_expired)
+    until('the token expires', has_expired)
     expect_error(s.ctl, BAD_TOKEN, *with_token(alice), 'get', 'a')
 
 
@@ -311,7 +277,7 @@ def wait_member(c, m):
     def answers():
         err = c.ctl('get', 'a', members=[m], ok=False)[1]
         return EMPTY in err
-    wait_for(m.name, answers)
+    until(m.name, answers)
 
 
 def test_auth_state_is_replicated(t):
@@ -349,7 +315,7 @@ def test_auth_state_survives_restart(t):
         shut_down()
         s.start(wait=False)
         s.wait_listening()
-        wait_for('the server responds', lambda: s.ctl('get', 'a', ok=False)[1].find(EMPTY) >= 0)
+        until('the server responds', lambda: s.ctl('get', 'a', ok=False)[1].find(EMPTY) >= 0)
         assert s.ctl(*ALICE, 'get', 'a')[0] == 'a\nv\n'
         if shut_down == s.stop:  # after a kill, replaying the log entry recreates the token
             expect_error(s.ctl, BAD_TOKEN, *with_token(token), 'get', 'a')
@@ -375,7 +341,7 @@ def test_jwt(t):
     assert c.ctl(*with_token(token), 'get', 'a', members=[m])[0] == 'a\nv\n'  # a JWT needs no server state
     c.ctl(*ROOT, 'role', 'add', 'another')
     for m in c.members:
-        wait_for('the change is applied', lambda: 'revision of auth store is old' in c.ctl(
+        until('the change is applied', lambda: 'revision of auth store is old' in c.ctl(
             *with_token(token), 'get', 'a', members=[m], ok=False)[1])
     # With only the public key, a member verifies tokens but cannot issue them.
     m = c.members[0]
@@ -409,6 +375,6 @@ def test_snapshot(t):
            'restored', '--initial-cluster', f'restored={peer}', '--initial-advertise-peer-urls', peer])
     n.start(wait=False)
     n.wait_listening()
-    wait_for('the server responds', lambda: n.ctl('get', 'a', ok=False)[1].find(EMPTY) >= 0)
+    until('the server responds', lambda: n.ctl('get', 'a', ok=False)[1].find(EMPTY) >= 0)
     assert n.ctl(*ALICE, 'get', 'a')[0] == 'a\nv\n'
     expect_error(n.ctl, DENIED, *ALICE, 'get', 'c')

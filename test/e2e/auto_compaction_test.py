@@ -2,19 +2,12 @@
 import json
 import time
 
-from cairn_test import HANG_S
+from cairn_test import until
 from cluster import Cluster
 
 
 def lines(log, text):
     return [line for line in map(json.loads, log.splitlines()) if text in line['msg']]
-
-
-def wait_for(condition):
-    end = time.monotonic() + HANG_S
-    while not condition():
-        assert time.monotonic() < end, 'timed out'
-        time.sleep(0.1)
 
 
 def is_compacted(ctl, rev):
@@ -25,13 +18,13 @@ def test_periodic(t):
     s = t.server(args=['--auto-compaction-mode=periodic', '--auto-compaction-retention=2s']).start()
     for i in range(5):
         s.ctl('put', 'k', str(i))
-    wait_for(lambda: is_compacted(s.ctl, 5))
+    until('revision 5 is compacted', lambda: is_compacted(s.ctl, 5))
     assert s.ctl('get', 'k', '--print-value-only')[0] == '4\n'
     start = lines(s.log(), 'starting an etcd server')[0]
     assert start['auto-compaction-retention'] == start['auto-compaction-interval'] == '2s', start
     assert start['auto-compaction-mode'] == 'periodic'
     # The first compaction runs one period after startup, at about revision 1. Later ones use newer revisions.
-    wait_for(lambda: lines(s.log(), 'completed auto periodic compaction'))
+    until('the compaction is logged', lambda: lines(s.log(), 'completed auto periodic compaction'))
     first = lines(s.log(), 'auto periodic compaction')[:2]
     assert [x['msg'].split()[0] for x in first] == ['starting', 'completed'], first
     assert all(x['compact-period'] == '2s' and x['revision'] >= 1 for x in first) and 'took' in first[1], first
@@ -44,7 +37,7 @@ def test_only_the_leader_compacts(t):
     c = Cluster(t, args=['--auto-compaction-retention=1s']).start()
     for i in range(5):
         c.ctl('put', 'k', str(i))
-    wait_for(lambda: is_compacted(c.ctl, 5))
+    until('revision 5 is compacted', lambda: is_compacted(c.ctl, 5))
     leader = c.leader()
     others = [m for m in c.members if m is not leader]
     assert lines(leader.log(), 'completed auto periodic compaction')
@@ -54,7 +47,7 @@ def test_only_the_leader_compacts(t):
     for i in range(5):
         c.ctl('put', 'k', str(i), members=others)
     rev = c.json('get', 'k', members=others)['header']['revision']
-    wait_for(lambda: is_compacted(lambda *a, **kw: c.ctl(*a, members=others, **kw), rev - 1))
+    until('the new leader compacts', lambda: is_compacted(lambda *a, **kw: c.ctl(*a, members=others, **kw), rev - 1))
     leader.start()
     c.wait()
     # For a compacted revision, running members return the hash from before the compaction and restarted members the

@@ -3,61 +3,20 @@
 resemble a total loss, startup fails with instructions.
 """
 import base64
-import http.client
 import os
 import re
 import shutil
 import signal
-import ssl
 import time
 from pathlib import Path
 
-from backup_encrypt_test import key_pair
-import backup_test
-from backup_test import Writer, newest, wait_for_revision
+from backups import Writer, fast_cluster, key_pair, newest, wait_for_revision
 from cairn_test import HANG_S, Skip, until
-
-
-def cluster(t, **kw):
-    return backup_test.cluster(t, interval_s=1, **kw)
-
-
-def wait_for(m, text):
-    end = time.monotonic() + HANG_S
-    while text not in m.log():
-        assert time.monotonic() < end, (text, m.log()[-4000:])
-        time.sleep(0.1)
-
-
-def lose(members):
-    for m in members:
-        if m.is_running():
-            m.kill()
-    for m in members:
-        shutil.rmtree(m.data_dir, ignore_errors=True)
-
-
-def failed_start_log(m):
-    """Starts the member, which must exit with status 1. Returns its log."""
-    m.log_path.write_text('')
-    m.start()
-    assert m.process.wait(HANG_S) == 1, m.log()[-3000:]
-    return m.log()
-
-
-def https_get(m, path):
-    """Sends a GET request over TLS with a client certificate. Returns (status, body)."""
-    certs = m.cluster.certs
-    tls = ssl.create_default_context(cafile=certs / 'ca.crt')
-    tls.load_cert_chain(certs / 'client.crt', certs / 'client.key')
-    c = http.client.HTTPSConnection('127.0.0.1', m.client_port, timeout=HANG_S, context=tls)
-    c.request('GET', path)
-    r = c.getresponse()
-    return r.status, r.read().decode()
+from cluster import https_get, lose
 
 
 def test_restore_after_losing_all_disks(t):
-    c, url = cluster(t, is_tls=True)
+    c, url = fast_cluster(t, is_tls=True)
     c.start()
     w = Writer(c.leader(), pause_s=0.01)
     w.start()
@@ -76,7 +35,7 @@ def test_restore_after_losing_all_disks(t):
         m.env = {'ETCD_RESTORE': 'latest'}
     m2.start()
     m1.start()
-    wait_for(m1, 'm3 (https://127.0.0.1:')
+    m1.wait_for_log('m3 (https://127.0.0.1:')
     assert 'CAIRN_RESTORE_WITHOUT=m3' in m1.log()
     assert https_get(m1, '/livez')[0] == 200
     status, text = https_get(m1, '/readyz')
@@ -102,7 +61,7 @@ def test_restore_after_losing_all_disks(t):
     shutil.move(t.dir / 'old', m3.data_dir)
     m3.log_path.write_text('')
     m3.start()
-    wait_for(m3, 'cluster ID mismatch')
+    m3.wait_for_log('cluster ID mismatch')
     assert c.ctl('endpoint', 'health', members=[m3], ok=False)[2] != 0
     m3.kill()
     shutil.rmtree(m3.data_dir)
@@ -112,13 +71,13 @@ def test_restore_after_losing_all_disks(t):
 
 
 def test_restore_must_be_requested(t):
-    c, url = cluster(t, size=1)
+    c, url = fast_cluster(t, size=1)
     m = c.members[0]
     c.start()
     put = c.json('put', 'a', '1')['header']['revision']
     wait_for_revision(t, url, put)
     lose([m])
-    output = failed_start_log(m)
+    output = m.failed_start()
     assert f'contains a backup up to revision {put}' in output and 'CAIRN_RESTORE=latest' in output, output
     m.env = {'ETCD_RESTORE': str(put)}
     c.start()
@@ -131,10 +90,10 @@ def test_restore_must_be_requested(t):
 
 
 def test_unreachable_repository_fails_the_first_start(t):
-    c, url = cluster(t, size=1)
+    c, url = fast_cluster(t, size=1)
     m = c.members[0]
     (t.dir / 'store').rmdir()
-    output = failed_start_log(m)
+    output = m.failed_start()
     assert 'repository cannot be read' in output and str(t.dir / 'store') in output and 'CAIRN_RESTORE=none' in output, output
     m.env = {'ETCD_RESTORE': 'none'}
     c.start()
@@ -146,22 +105,22 @@ def test_unreachable_repository_fails_the_first_start(t):
 
 def test_encrypted(t):
     crt, key = key_pair(t, 'safe', ['rsa:2048'])
-    c, url = cluster(t, size=1)
+    c, url = fast_cluster(t, size=1)
     m = c.members[0]
     m.args = ['--backup-encrypt-to', str(crt)]
     c.start()
     wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
     lose([m])
     m.env = {'ETCD_RESTORE': 'latest'}
-    output = failed_start_log(m)
+    output = m.failed_start()
     assert 'it is encrypted: provide the private key with CAIRN_RESTORE_KEY_FILE' in output, output[-3000:]
     m.env['ETCD_RESTORE_KEY_FILE'] = str(t.dir / 'missing.key')
-    output = failed_start_log(m)
+    output = m.failed_start()
     assert f'CAIRN_RESTORE_KEY_FILE: cannot read {t.dir}/missing.key' in output, output[-3000:]
     m.env['ETCD_RESTORE_KEY_FILE'] = str(key)
     c.start()
     assert c.ctl('get', 'a', '--print-value-only')[0].strip() == '1'
-    c.ctl('--command-timeout', '30s', 'backup', 'wait')
+    c.ctl('backup', 'wait')
     origin, = (t.dir / 'store').glob('0002-*/origin')
     assert '"parent":"0001-' in origin.read_text()
     m.stop()
@@ -171,7 +130,7 @@ def test_encrypted(t):
 
 
 def test_users_are_restored(t):
-    c, url = cluster(t, size=1)
+    c, url = fast_cluster(t, size=1)
     m = c.members[0]
     c.start()
     c.ctl('user', 'add', 'root:secret')
@@ -188,14 +147,14 @@ def test_users_are_restored(t):
 
 
 def test_no_restore_while_the_cluster_runs(t):
-    c, url = cluster(t)
+    c, url = fast_cluster(t)
     c.start()
     wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
     m = c.members[2]
     rest = c.members[:2]
     m.env = {'ETCD_RESTORE': 'latest'}
     lose([m])
-    output = failed_start_log(m)
+    output = m.failed_start()
     advice = re.search(r'`cairnctl (member replace m3)`', output)
     assert advice, output[-3000:]
     c.wait(rest)  # it may have been the leader
@@ -208,7 +167,7 @@ def test_no_restore_while_the_cluster_runs(t):
 
 
 def test_a_replaced_member_joins_after_a_partition(t):
-    c, _ = cluster(t)
+    c, _ = fast_cluster(t)
     c.start().ctl('backup', 'wait')
     m, rest = c.members[2], c.members[:2]
     lose([m])
@@ -223,17 +182,17 @@ def test_a_replaced_member_joins_after_a_partition(t):
     c.ctl('backup', 'wait', members=rest)
     for peer in rest:
         peer.kill()
-    assert 'first check that it can reach the peer URLs' in failed_start_log(m)
+    assert 'first check that it can reach the peer URLs' in m.failed_start()
     m.env = {'CAIRN_RESTORE': 'latest'}
-    output = failed_start_log(m)
+    output = m.failed_start()
     assert 'no member is named m3' in output and 'first check that it can reach the peer URLs' in output, output[-3000:]
     # A backup from before the replacement still lists m3 as a voter, so the restore begins.
     m.args = ['--backup-to', f'file://{t.dir}/before']
     m.start()
-    wait_for(m, 'restored data is ready; waiting to start')
+    m.wait_for_log('restored data is ready; waiting to start')
     for peer in rest:
         peer.start()
-    wait_for(m, 'joining it instead of restoring')
+    m.wait_for_log('joining it instead of restoring')
     until('the learner is promoted', lambda: c.ctl('member', 'promote', 'm3', members=rest, ok=False)[2] == 0)
     c.wait()
     c.assert_equal()
@@ -241,7 +200,7 @@ def test_a_replaced_member_joins_after_a_partition(t):
 
 
 def test_a_surviving_member_aborts_the_restore(t):
-    c, url = cluster(t)
+    c, url = fast_cluster(t)
     c.start()
     wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
     survivor, rest = c.members[2], c.members[:2]
@@ -251,7 +210,7 @@ def test_a_surviving_member_aborts_the_restore(t):
         m.env = {'ETCD_RESTORE': 'latest'}
         m.start()
     for m in rest:
-        wait_for(m, 'CAIRN_RESTORE_WITHOUT=m3')
+        m.wait_for_log('CAIRN_RESTORE_WITHOUT=m3')
     survivor.start()
     for m in rest:
         assert m.process.wait(HANG_S) == 1 and 'the cluster is still running' in m.log(), m.log()[-3000:]
@@ -259,7 +218,7 @@ def test_a_surviving_member_aborts_the_restore(t):
 
 
 def test_membership_comes_from_the_backup(t):
-    c, url = cluster(t, size=1)
+    c, url = fast_cluster(t, size=1)
     m = c.members[0]
     c.start()
     wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
@@ -273,13 +232,13 @@ def test_membership_comes_from_the_backup(t):
 
 def test_sighup_before_serving(t):
     """The member survives while it waits for a restore or for a quorum, and reloads when it serves."""
-    c, url = cluster(t)
+    c, url = fast_cluster(t)
     first, *rest = c.members
 
     def start_with_sighup(waiting):
         first.log_path.write_text('')
         first.start()
-        wait_for(first, waiting)
+        first.wait_for_log(waiting)
         first.process.send_signal(signal.SIGHUP)
         for m in rest:
             m.start()
@@ -301,18 +260,18 @@ def test_sigterm_stops_a_waiting_member_with_pid_1(t):
     unshare = ['unshare', '--pid', '--kill-child']
     if t.run([*unshare, 'true'], ok=False)[2] != 0:
         raise Skip('no PID namespaces here')
-    m = cluster(t)[0].members[0]
+    m = fast_cluster(t)[0].members[0]
     m.prefix = unshare
     for signo in signal.SIGTERM, signal.SIGINT:
         m.log_path.write_text('')
         m.start()
-        wait_for(m, 'pre-candidate')
+        m.wait_for_log('pre-candidate')
         os.kill(int(Path(f'/proc/{m.process.pid}/task/{m.process.pid}/children').read_text()), signo)
         assert m.process.wait(HANG_S) == 128 + signo
 
 
 def test_restore_without_a_lost_machine(t):
-    c, url = cluster(t)
+    c, url = fast_cluster(t)
     c.start()
     wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
     late, rest = c.members[2], c.members[:2]
@@ -322,12 +281,12 @@ def test_restore_without_a_lost_machine(t):
     for m in rest:
         m.start()
     for m in rest:
-        wait_for(m, 'CAIRN_RESTORE_WITHOUT=m3')
+        m.wait_for_log('CAIRN_RESTORE_WITHOUT=m3')
         m.kill()
         m.env['ETCD_RESTORE_WITHOUT'] = 'm3'
         m.start()
     c.wait(rest)
     assert c.ctl('get', 'a', '--print-value-only', members=rest)[0].strip() == '1'
     assert len(c.json('member', 'list', members=rest)['members']) == 2
-    output = failed_start_log(late)
+    output = late.failed_start()
     assert 'is not one of its members' in output and 'member add m3 --learner' in output, output[-3000:]

@@ -3,9 +3,7 @@
 import re
 import time
 
-from backup_encrypt_test import key_pair
-from backup_serve_test import start_with_backup
-from backup_test import cluster
+from backups import cluster, key_pair, start_with_backup
 
 
 def test_the_clusters_repository_over_tls_and_encrypted(t):

@@ -5,17 +5,10 @@ by cairnutl or, as documented, by openssl and zstd alone. Modified objects are r
 import json
 import shutil
 
-from backup_test import utl, wait_for_revision
+from backups import key_pair, utl, wait_for_revision
 from cairn_test import HANG_S, Skip
 
 SECRET = 'the-password-of-everything-' * 8
-
-
-def key_pair(t, name, kind):
-    """Creates a certificate and its key as described in docs/how-to/encrypt-backups.md."""
-    t.run(['openssl', 'req', '-x509', '-newkey', *kind, '-nodes', '-days', '3650', '-subj', f'/CN={name}',
-           '-keyout', f'{name}.key', '-out', f'{name}.crt'])
-    return t.dir / f'{name}.crt', t.dir / f'{name}.key'
 
 
 def decrypt_with_openssl(t, key, files):

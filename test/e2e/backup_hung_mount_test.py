@@ -24,7 +24,7 @@ def mount_hung_file_system(directory):
         if libc.mount(b'dead', str(directory).encode(), b'fuse', 0, options) != 0:
             raise OSError('no FUSE')
     except OSError as e:
-        raise Skip(f'a hung file system needs root and FUSE: {e}')
+        raise Skip(f'a hung file system needs root and FUSE: {e}') from e
     return fd
 
 

@@ -5,9 +5,8 @@ revision.
 import re
 from concurrent.futures import ThreadPoolExecutor
 
-from backup_test import utl
+from backups import put, repository, server, utl
 from cairn_test import until
-from restore_exactness_test import put, repository, server
 from tiny_s3 import KEYS, TinyS3
 
 VERSION_1 = ('list-type', 'start-after', 'continuation-token')

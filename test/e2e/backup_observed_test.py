@@ -12,12 +12,11 @@ import time
 import pytest
 
 import bolt_file
-from backup_test import utl
+from backups import keys, put, quiet_second, repository, restore_error, restored, rfc3339, server, uploader, utl
+from bolt_file import db, forge
 from cairn_test import Skip, until
 from cluster import Cluster
-from divergence_test import db, forge
-from doctor_test import clock_ahead
-from restore_exactness_test import keys, put, quiet_second, repository, restore_error, restored, rfc3339, server, uploader
+from process_faults import clock_ahead
 
 VALUE = 'the value that was written'
 
@@ -34,10 +33,7 @@ def status(m):
 
 
 def until_green(m):
-    try:
-        until('a green status', lambda: status(m)['is_green'])
-    except AssertionError as e:
-        raise AssertionError(status(m)) from e
+    until('a green status', lambda: status(m)['is_green'], details=lambda: status(m))
 
 
 def until_diverged(m):

@@ -13,8 +13,7 @@ import stat
 import subprocess
 import threading
 
-from backup_serve_test import start_with_backup
-from backup_test import cluster, utl
+from backups import cluster, start_with_backup, utl
 from cairn_test import HANG_S, ROOT, Skip, free_port, until
 from tiny_s3 import KEYS, TinyS3
 

@@ -6,20 +6,10 @@ import re
 import signal
 import subprocess
 
-from backup_test import utl, wait_for_revision
+from backups import start_with_backup, utl, wait_for_revision
 from cairn_test import HANG_S, free_port, until
 
 READ_ONLY_ERROR = 'read-only view of a recovery point'
-
-
-def start_with_backup(t):
-    """Starts a member with a file repository and waits for the first base backup. Returns (server, repository URL)."""
-    (t.dir / 'store').mkdir()
-    url = f'file://{t.dir}/store'
-    s = t.server(args=['--backup-to', url, '--backup-interval', '1s']).start()
-    wait_for_revision(t, url, s.json('put', 'first', '1')['header']['revision'])
-    s.ctl('del', 'first')
-    return s, url
 
 
 class BackupServer:

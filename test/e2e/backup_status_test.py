@@ -17,8 +17,8 @@ import urllib.request
 
 import pytest
 
-from backup_test import Writer, cluster, newest
-from cairn_test import HANG_S, Skip, until
+from backups import Writer, cluster, newest
+from cairn_test import HANG_S, OUTER_ENV, Skip, until
 from cluster import Cluster, Member
 from tiny_s3 import KEYS, TinyS3
 
@@ -319,6 +319,6 @@ def test_etcd_among_the_endpoints(t):
 
 @pytest.mark.nightly
 def test_the_previous_release_among_the_members(t):
-    if 'CAIRN_OLDER' not in os.environ:
+    if 'CAIRN_OLDER' not in OUTER_ENV:
         raise Skip('CAIRN_OLDER is not set')
-    check_mixed(t, pathlib.Path(os.environ['CAIRN_OLDER']))
+    check_mixed(t, pathlib.Path(OUTER_ENV['CAIRN_OLDER']))

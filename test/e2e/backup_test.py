@@ -6,83 +6,13 @@ The tests do not depend on machine speed. The allowed data loss (RPO) is compute
 acknowledgment times, with an allowance for its longest pause.
 """
 import base64
-import http.client
 import json
 import re
 import shutil
-import ssl
-import threading
 import time
 
+from backups import INTERVAL_S, Writer, cluster, newest, utl, wait_for_revision
 from cairn_test import HANG_S
-from cluster import Cluster
-
-INTERVAL_S = 2
-NEWEST = re.compile(r'newest +([-\d]{10}T[:\d]{8}Z) +revision (\d+)')
-
-
-def b64(text):
-    return base64.b64encode(text.encode()).decode()
-
-
-class Writer(threading.Thread):
-    """Puts n = 1, 2, ... on one connection until it fails. `acked` lists (n, revision, time of the response)."""
-
-    def __init__(self, member, pause_s=0):
-        super().__init__(daemon=True)
-        self.member, self.pause_s, self.acked = member, pause_s, []
-
-    def connect(self):
-        to, certs = ('127.0.0.1', self.member.client_port), self.member.cluster.certs
-        if certs is None:
-            return http.client.HTTPConnection(*to, timeout=HANG_S)
-        tls = ssl.create_default_context(cafile=certs / 'ca.crt')
-        tls.load_cert_chain(certs / 'client.crt', certs / 'client.key')
-        return http.client.HTTPSConnection(*to, timeout=HANG_S, context=tls)
-
-    def run(self):
-        c = self.connect()
-        n = 0
-        try:
-            while True:
-                n += 1
-                c.request('POST', '/v3/kv/put', json.dumps({'key': b64(f'n/{n:08}'), 'value': b64(str(n))}))
-                r = c.getresponse()
-                body = json.loads(r.read())
-                if r.status != 200:
-                    return
-                self.acked.append((n, int(body['header']['revision']), time.time()))
-                time.sleep(self.pause_s)
-        except (OSError, ValueError, http.client.HTTPException):
-            pass
-
-
-def cluster(t, interval_s=INTERVAL_S, **kw):
-    repository = t.dir / 'store'
-    repository.mkdir()
-    url = f'file://{repository}'
-    c = Cluster(t, args=['--backup-to', url, '--backup-interval', f'{interval_s}s'], **kw)
-    return c, url
-
-
-def utl(t, *args, ok=True):
-    return t.run([str(t.bin('cairnutl')), 'backup', *map(str, args)], ok=ok)
-
-
-def newest(t, url):
-    """Returns (revision, Unix time) of the newest recovery point of each timeline, oldest timeline first."""
-    return [(int(rev), time.mktime(time.strptime(at, '%Y-%m-%dT%H:%M:%SZ')) - time.timezone)
-            for at, rev in NEWEST.findall(utl(t, 'ls', url)[0])]
-
-
-def wait_for_revision(t, url, rev, timeline=0):
-    end = time.monotonic() + HANG_S
-    while time.monotonic() < end:
-        points = newest(t, url)
-        if len(points) > timeline and points[timeline][0] >= rev:
-            return points[timeline]
-        time.sleep(0.2)
-    raise AssertionError(f'revision {rev} never reached the repository: {utl(t, "ls", url)[0]}')
 
 
 def numbers(c):
@@ -196,9 +126,7 @@ def test_missing_repository(t):
     s.env = {'ETCD_RESTORE': 'none'}
     s.start()
     s.ctl('put', 'a', '1')
-    end = time.monotonic() + HANG_S
-    while 'cannot use the backup repository' not in s.log() and time.monotonic() < end:
-        time.sleep(0.1)
+    s.wait_for_log('cannot use the backup repository')
     assert f'{t.dir}/missing' in s.log(), s.log()[-2000:]
     (t.dir / 'missing').mkdir()
     wait_for_revision(t, f'file://{t.dir}/missing', 2)

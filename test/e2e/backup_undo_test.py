@@ -10,8 +10,7 @@ import subprocess
 
 import pytest
 
-from backup_serve_test import start_with_backup
-from backup_test import utl, wait_for_revision
+from backups import start_with_backup, utl, wait_for_revision
 from cairn_test import HANG_S, free_port, until
 
 SUMMARY = re.compile(r'(\d+) to add, (\d+) to revert, (?:(\d+) to delete, )?(\d+) unchanged')

@@ -7,7 +7,7 @@ import json
 import re
 import shutil
 
-from backup_test import newest, utl, wait_for_revision
+from backups import newest, utl, wait_for_revision
 from cairn_test import until
 from cluster import Cluster
 
@@ -87,7 +87,7 @@ def check_uploader_failover(t, is_tls):
           json.loads(c.ctl('backup', 'status', '-w', 'json', ok=False)[0])['shipper'])
     # `backup wait` returns only after all earlier writes are in the repository.
     rev = c.json('put', 'a', '3')['header']['revision']
-    c.ctl('--command-timeout', '10s', 'backup', 'wait')
+    c.ctl('backup', 'wait')
     assert newest(t, url)[0][0] >= rev
 
 

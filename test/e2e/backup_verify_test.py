@@ -5,20 +5,9 @@ and a deleted base backup is replaced.
 import pathlib
 import re
 import shutil
-import time
 
-from backup_encrypt_test import key_pair
-from backup_test import cluster, utl, wait_for_revision
-from cairn_test import HANG_S
-
-
-def wait_for(condition, describe, times=1):
-    end = time.monotonic() + times * HANG_S
-    while time.monotonic() < end:
-        if found := condition():
-            return found
-        time.sleep(0.2)
-    raise AssertionError(describe())
+from backups import cluster, key_pair, utl, wait_for_revision
+from cairn_test import HANG_S, until
 
 
 def logs(c):
@@ -36,10 +25,10 @@ def test_automatic_verification_and_corrupt_segment(t):
     repository = pathlib.Path(url[len('file://'):])
     c.start()
     c.ctl('put', 'a', '1')
-    result = wait_for(lambda: list(repository.glob('*/check/*')), lambda: logs(c), 2)
+    result = until('a result', lambda: list(repository.glob('*/check/*')), 2 * HANG_S, lambda: logs(c))
     assert [r.name.split('-')[-1] for r in result] == ['equal'], result
     assert b'"seal"' in result[0].read_bytes()
-    wait_for(lambda: metric(c, 'cairn_backup_checked_timestamp_seconds') > 0, lambda: logs(c), 2)
+    until('the metric', lambda: metric(c, 'cairn_backup_checked_timestamp_seconds') > 0, 2 * HANG_S, lambda: logs(c))
     assert metric(c, 'cairn_backup_check_failed') == 0
     assert not [f for m in c.members for f in m.data_dir.rglob('tmp*')]
     rev = c.json('put', 'a', '2')['header']['revision']
@@ -64,11 +53,11 @@ def test_without_the_key_only_checksums_are_verified(t):
     url = f'file://{repository}'
     s = t.server(args=['--backup-to', url, '--backup-interval', '1s', '--backup-encrypt-to', crt]).start()
     s.ctl('put', 'a', '1')
-    found = wait_for(lambda: list(repository.glob('*/check/*')), s.log, 2)
+    found = s.until('a result', lambda: list(repository.glob('*/check/*')), 2 * HANG_S)
     assert found[0].name.endswith('-intact'), found
     assert 'to verify their contents, run `cairnctl backup check --backup-key`' in s.log()
-    wait_for(lambda: re.search(r'^cairn_backup_intact_timestamp_seconds{store="\S+"} [1-9]', s.get('/metrics')[1], re.M),
-             s.log, 2)
+    s.until('the metric', lambda: re.search(r'^cairn_backup_intact_timestamp_seconds{store="\S+"} [1-9]', s.get('/metrics')[1], re.M),
+            2 * HANG_S)
     assert re.search(r'^cairn_backup_checked_timestamp_seconds{store="\S+"} 0$', s.get('/metrics')[1], re.M)
     wait_for_revision(t, url, s.json('put', 'a', '2')['header']['revision'])
     s.stop()
@@ -91,7 +80,7 @@ def test_a_removed_base_backup_is_replaced(t):
     first = list(repository.glob('*/image/*'))
     for f in first:
         shutil.rmtree(f)
-    new = wait_for(lambda: [f for f in repository.glob('*/image/*') if f not in first], lambda: logs(c), 4)
+    new = until('a new base backup', lambda: [f for f in repository.glob('*/image/*') if f not in first], 4 * HANG_S, lambda: logs(c))
     assert 'is missing or invalid' in logs(c)
     assert new
     wait_for_revision(t, url, c.json('put', 'a', '2')['header']['revision'])

@@ -11,7 +11,7 @@ import time
 import urllib.request
 
 from cairn_test import HANG_S, free_port, until
-from tls_test import Certs, TlsServer
+from tls_server import Certs, TlsServer
 
 DAY_S = 86400
 

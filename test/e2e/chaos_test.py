@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from cairn_test import Skip, until
+from cairn_test import PROXY_ENV, Skip, environment, until
 
 SOURCE = pathlib.Path(__file__).resolve().parent.parent / 'chaos'
 UNSUPPORTED = 3  # exit status
@@ -21,7 +21,7 @@ def chaos(build):
     if not os.path.exists('/dev/loop-control'):
         raise Skip('this kernel or container does not support loop devices')
     program = build.resolve() / 'chaos' / 'chaos'
-    subprocess.run(['go', 'build', '-o', str(program), '.'], cwd=SOURCE, check=True)
+    subprocess.run(['go', 'build', '-o', str(program), '.'], cwd=SOURCE, check=True, env=environment(PROXY_ENV))
     return [str(program), '-bin', str(build.resolve() / 'bin')]
 
 

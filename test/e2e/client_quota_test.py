@@ -26,7 +26,7 @@ def open_fds(server):
 
 def assert_serving(server):
     """Checks that other clients can make a call, start a watch and get /health."""
-    server.ctl('put', 'a', 'b', '--command-timeout', '20s')
+    server.ctl('put', 'a', 'b')
     assert server.json('get', 'a')['count'] == 1
     w = h2.Peer(('127.0.0.1', server.client_port))
     sid = w.open(path='/etcdserverpb.Watch/Watch')

@@ -5,8 +5,6 @@ is.
 import threading
 import time
 
-from cairn_test import HANG_S
-
 VALUES, VALUE = 100, 1 << 20  # three times LIMIT_COMMIT_LEAVES_BYTES
 
 
@@ -23,7 +21,7 @@ def test_large_values_with_concurrent_readers(t):
     reader = threading.Thread(target=read)
     reader.start()
     try:
-        s.ctl('--command-timeout', f'{HANG_S}s', 'compact', str(VALUES), '--physical')
+        s.ctl('compact', str(VALUES), '--physical')
     finally:
         done.set()
         reader.join()
@@ -34,4 +32,4 @@ def test_a_waiting_client_lifts_the_rate_limit_of_the_hash(t):
     s = t.server(args=['--background-io-mb', '1']).start()
     for i in range(30):
         s.ctl('put', f'k{i}', input='v' * (1 << 20))
-    s.ctl('--command-timeout', '20s', 'compact', '31', '--physical')
+    s.ctl('compact', '31', '--physical')

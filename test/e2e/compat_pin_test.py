@@ -4,62 +4,20 @@
 test/interop/compat_pin_etcd_test.py has the cases that need real etcd.
 """
 import contextlib
-import hashlib
 import json
 import re
 import subprocess
 
 import pytest
 
-import auto_restore_test
 import image
-from auto_restore_test import failed_start_log, lose, wait_for
-from backup_test import wait_for_revision
+from backups import fast_cluster, wait_for_revision
 from cairn_test import HANG_S, free_port, until
-from cluster import Cluster, Member
-from failpoint_test import failpoint_request
+from cluster import Cluster, Member, lose
+from process_faults import failpoint_request
+from version_pin import VARIABLE, check_built_in_pin, files, pinned, versions, wait_for_versions, with_file
 
-VARIABLE = 'CAIRN_COMPATIBILITY_VERSION'
 CHOICES = '3.5|3.6|3.7'
-
-
-def pinned(server, pin):
-    server.env = {VARIABLE: pin}
-    return server
-
-
-def versions(server):
-    """Returns the minor versions of the member and of its cluster, such as ('3.6', '3.5')."""
-    v = json.loads(server.get('/version')[1])
-    return v['etcdserver'][:3], v['etcdcluster'][:3]
-
-
-def wait_for_versions(members, member_version, cluster_version):
-    until(f'version {member_version} in a {cluster_version} cluster',
-          lambda: all(versions(m) == (member_version, cluster_version) for m in members))
-
-
-def files(directory):
-    """Returns the modification time and checksum of everything in a directory."""
-    return {str(p): (p.stat().st_mtime_ns, p.is_file() and hashlib.sha256(p.read_bytes()).hexdigest())
-            for p in [directory, *directory.rglob('*')]}
-
-
-def refusal(server):
-    """Starts a member that must exit with status 1. Returns its log."""
-    server.log_path.write_text('')
-    server.start(wait=False)
-    assert server.process.wait(HANG_S) == 1, server.log()[-3000:]
-    return server.log()
-
-
-def with_file(server, extra=''):
-    """Makes the server read its settings, and the lines `extra`, from a configuration file."""
-    command = type(server).command(server)
-    path = server.t.dir / 'config.yaml'
-    path.write_text(''.join(f'{flag[2:]}: {value}\n' for flag, value in zip(command[1::2], command[2::2])) + extra)
-    server.command = lambda: [server.binary, '--config-file', str(path), *server.args]
-    return server
 
 
 @pytest.mark.parametrize('program', ['cairn', 'etcd'])
@@ -94,27 +52,6 @@ def test_pin_holds_with_a_configuration_file(t, line, env, pin):
     assert t.run([*s.command(), '--version'], env=env)[0].startswith(f'etcd Version: {pin}.')
 
 
-def check_built_in_pin(t, programs):
-    """Runs the programs of the 3.5 image, given as {etcd's name: bytes}, with an empty environment."""
-    for name, data in programs.items():
-        (t.dir / name).write_bytes(data)
-        (t.dir / name).chmod(0o755)
-    version = image.etcd_versions()['3.5']
-    for tool in ('etcdctl', 'etcdutl'):
-        assert t.run(['env', '-i', f'./{tool}', 'version'])[0] == f'{tool} version: {version}\nAPI version: 3.5\n'
-    s = pinned(t.server(binary=t.bin('etcd')), '3.5').start()
-    wait_for_versions([s], '3.5', '3.5')
-    s.stop()
-    s.binary = str(t.dir / 'etcd')
-    for command in (s.command(), with_file(s).command()):
-        s.command = lambda: ['env', '-i', *command]
-        assert t.run([*s.command(), '--version'])[0].startswith(f'etcd Version: {version}\n')
-        s.start().ctl('put', 'a', '1')
-        # A cluster never exceeds the version that its members report.
-        wait_for_versions([s], '3.5', '3.5')
-        s.stop()
-
-
 def test_built_in_pin_is_the_default(t):
     check_built_in_pin(t, {name: image.pinned_program(t.bin(name), '3.5') for name in image.PROGRAMS.values()})
     assert t.run(['./etcdctl', 'version'], env={VARIABLE: '3.6'})[0].endswith('API version: 3.6\n')
@@ -124,10 +61,10 @@ def test_built_in_pin_is_the_default(t):
               with_file(t.server(binary=etcd, name='file'), 'compatibility-version: 3.6\n')):
         assert t.run([*s.command(), '--version'], env=s.env)[0].startswith('etcd Version: 3.6.')
         wait_for_versions([s.start()], '3.6', '3.6')
-    assert CHOICES in refusal(pinned(s, ''))
+    assert CHOICES in pinned(s, '').failed_start()
     t.server(binary=etcd, name='old', args=[f'--{k}={v}' for k, v in OLD_SETTINGS.items()]).start()
-    assert 'the v2 API is not supported' in refusal(t.server(binary=etcd, name='v2', args=['--enable-v2']))
-    assert 'the v2 proxy is not supported' in refusal(with_file(t.server(binary=etcd, name='proxy'), 'proxy: readonly\n'))
+    assert 'the v2 API is not supported' in t.server(binary=etcd, name='v2', args=['--enable-v2']).failed_start()
+    assert 'the v2 proxy is not supported' in with_file(t.server(binary=etcd, name='proxy'), 'proxy: readonly\n').failed_start()
 
 
 def test_pin_is_never_dropped_silently(t):
@@ -136,15 +73,15 @@ def test_pin_is_never_dropped_silently(t):
         assert rc == 2 and CHOICES in log.splitlines()[0], log
         for s in (t.server(), with_file(t.server())):
             s.env = {VARIABLE: value}
-            assert CHOICES in refusal(s)
+            assert CHOICES in s.failed_start()
         for command in (['etcd', '--version'], ['etcdctl', 'version'], ['etcdutl', 'snapshot', 'restore', 'x']):
             _, log, rc = t.run([t.bin(command[0]), *command[1:]], env={VARIABLE: value}, ok=False)
             assert rc == 1 and CHOICES in log, log
-        assert CHOICES in refusal(with_file(t.server(), f'compatibility-version: {value}\n'))
+        assert CHOICES in with_file(t.server(), f'compatibility-version: {value}\n').failed_start()
     s = with_file(t.server())
     s.args = ['--compatibility-version=3.6']
-    assert 'cannot be used with a configuration file' in refusal(s)
-    assert 'sets compatibility-version to 3.5' in refusal(pinned(with_file(t.server(), 'compatibility-version: 3.5\n'), '3.6'))
+    assert 'cannot be used with a configuration file' in s.failed_start()
+    assert 'sets compatibility-version to 3.5' in pinned(with_file(t.server(), 'compatibility-version: 3.5\n'), '3.6').failed_start()
     assert not s.data_dir.exists()
 
 
@@ -162,7 +99,7 @@ def test_wrong_directory_is_refused_and_unchanged(t, first, second, advice, is_i
     if is_in_wal_only:
         (s.data_dir / 'member/snap/db').unlink()
     before = files(s.data_dir)
-    log = refusal(pinned(s, second))
+    log = pinned(s, second).failed_start()
     assert f'pinned to {second}, but the data directory {s.data_dir} has version {first}' in log and advice in log, log
     assert files(s.data_dir) == before
     assert pinned(s, first).start().ctl('get', 'a')[0] == 'a\n1\n'
@@ -189,7 +126,7 @@ def test_uncommitted_upgrade_is_refused(t):
         return any(b'3.7.0' in wal.read_bytes() for wal in s.data_dir.glob('member/wal/*.wal'))
     until('a crash with the version entry in the WAL', crash_after_saving_the_entry)
     before = files(s.data_dir)
-    assert 'has version 3.7' in refusal(pinned(s, '3.6'))
+    assert 'has version 3.7' in pinned(s, '3.6').failed_start()
     assert files(s.data_dir) == before
 
 
@@ -206,7 +143,7 @@ def test_join_checks_the_pin(t, cluster_version, wrong, right):
     wait_for_versions(c.members, cluster_version, cluster_version)
     c.args = []
     m = add_learner(c, wrong)
-    assert f'pinned to {wrong}, but the cluster has version {cluster_version}' in refusal(m)
+    assert f'pinned to {wrong}, but the cluster has version {cluster_version}' in m.failed_start()
     assert not m.data_dir.exists()
     pinned(m, right).start().wait_listening()
     wait_for_versions([m], right, cluster_version)
@@ -271,7 +208,7 @@ def test_restored_directory_starts_with_the_same_pin(t, source):
 
 
 def test_automatic_restore_checks_the_pin_first(t):
-    c, url = auto_restore_test.cluster(t)
+    c, url = fast_cluster(t)
     m1, m2, m3 = c.start().members
     wait_for_versions(c.members, '3.7', '3.7')
     wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
@@ -283,15 +220,15 @@ def test_automatic_restore_checks_the_pin_first(t):
     before = backup_files()
     message = 'pinned to 3.6, but the backup has version 3.7'
     m1.env = {'CAIRN_RESTORE': 'latest', VARIABLE: '3.6'}
-    assert message in failed_start_log(m1)
+    assert message in m1.failed_start()
     assert not m1.data_dir.exists() and before and backup_files() == before
 
     m1.env[VARIABLE] = '3.7'
-    wait_for(m1.start(), 'waiting for the other members')
+    m1.start().wait_for_log('waiting for the other members')
     m1.kill()
     staged = files(m1.data_dir)
     m1.env[VARIABLE] = '3.6'
-    assert message in failed_start_log(m1)
+    assert message in m1.failed_start()
     assert files(m1.data_dir) == staged and backup_files() == before
 
 
@@ -311,8 +248,8 @@ def test_settings_of_etcd_3_5(t):
     for number, (setting, cause) in enumerate([('discovery: https://discovery.invalid/token', 'v2 discovery'),
                                                ('proxy: readonly', 'the v2 proxy')]):
         new = with_file(t.server(name=f'new{number}'), f'{setting}\ncompatibility-version: 3.5\n')
-        assert f'{cause} is not supported' in refusal(new)
-    assert 'the v2 API is not supported' in refusal(pinned(t.server(name='v2', args=['--enable-v2']), '3.5'))
+        assert f'{cause} is not supported' in new.failed_start()
+    assert 'the v2 API is not supported' in pinned(t.server(name='v2', args=['--enable-v2']), '3.5').failed_start()
     assert t.run([t.bin('etcd'), '--enable-v2=false'], env={VARIABLE: '3.6'}, ok=False)[2] == 2
 
 
@@ -324,7 +261,7 @@ def test_variables_of_deployment_scripts_are_ignored(t):
     assert 'no backup expires' in s.log()
     s.stop()
     s.env = {'CAIRN_MEMORY_LIMIT': '512Mi'}
-    assert 'CAIRN_MEMORY_LIMIT' in refusal(s)
+    assert 'CAIRN_MEMORY_LIMIT' in s.failed_start()
 
 
 def test_pins_two_versions_apart_do_not_stay_together(t):

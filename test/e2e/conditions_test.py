@@ -9,8 +9,8 @@ import urllib.request
 from cairn_test import HANG_S, ROOT, until
 from cluster import Cluster, Member
 from conditions import TABLE, active_conditions, expect_cleared, expect_condition
-from doctor_test import clock_ahead
-from tls_test import Certs
+from process_faults import clock_ahead
+from tls_server import Certs
 
 BUSY_MACHINE_CONDITIONS = {'disk_stalled', 'cpu_starved'}
 

@@ -8,8 +8,8 @@ import test_results
 from cairn_test import ROOT
 
 sys.path.append(str(ROOT / 'test' / 'conformance'))
-import run  # noqa: E402
-import verdict  # noqa: E402
+import run
+import verdict
 
 LISTED = '''
 [[e2e]]

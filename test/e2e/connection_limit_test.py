@@ -2,11 +2,12 @@
 """Tests that at the connection limit, a new address displaces the address with the most connections."""
 import socket
 
-import h2raw
 import pytest
+
+import h2raw
 from cairn_test import HANG_S, ROOT, free_port
 from h2client import tls_context
-from proxy_test import Proxy
+from proxy import Proxy
 
 FDS = 300  # allows 132 client connections and 18 peer connections
 FLOOD, OTHER = '127.0.0.2', '127.0.0.3'

@@ -4,7 +4,7 @@ import h2raw
 from cairn_test import ROOT, free_port
 from h2client import tls_context
 from http_raw import post, request
-from proxy_test import Proxy
+from proxy import Proxy
 
 NAMED, FOREIGN = 'https://app.example:8443', 'https://evil.example'
 DELETE = '/v3/kv/deleterange', {'key': 'YQ=='}

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests cairnctl's configuration file. HOME is always a temporary directory, and no test reads the machine's /etc/cairn."""
-import json
 import os
 import pty
 import re
@@ -8,33 +7,11 @@ import shutil
 import subprocess
 
 from cairn_test import HANG_S, ROOT, Skip
-from secrets_test import YAML_WITH_SECRET
-from tls_test import Certs, TlsServer
+from ctl_config import HOME_FILE, YAML_WITH_SECRET, ctl, fails, write
+from tls_server import Certs, TlsServer
 
-HOME_FILE = 'home/.config/cairn/cairnctl.yaml'
 # A directory that a test fills takes the place of /etc.
 WITH_PRIVATE_ETC = ['unshare', '-m', 'sh', '-c', 'mount --bind etc /etc && exec "$@"', 'sh']
-
-
-def write(t, settings, name=HOME_FILE, mode=0o600):
-    """`settings` is the file's text, or a dict. Returns the absolute path."""
-    path = t.dir / name
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(settings if isinstance(settings, str) else json.dumps(settings))
-    path.chmod(mode)
-    return path
-
-
-def ctl(t, *args, env=None, name='cairnctl', prefix=(), **kw):
-    """Runs the tool with the default search for the file, unless `env` sets CAIRNCTL_CONFIG."""
-    variables = [f'{k}={v}' for k, v in {'HOME': t.dir / 'home', **(env or {})}.items()]
-    return t.run([*prefix, 'env', '-u', 'CAIRNCTL_CONFIG', '-u', 'XDG_CONFIG_HOME', *variables, str(t.bin(name)), *args], **kw)
-
-
-def fails(t, *args, **kw):
-    out, err, rc = ctl(t, *args, ok=False, **kw)
-    assert rc != 0 and out == '', (out, err, rc)
-    return err
 
 
 def settings_of(t, *args, **kw):

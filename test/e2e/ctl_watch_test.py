@@ -2,13 +2,12 @@
 """Tests the long-running cairnctl commands (watch, lock, elect, make-mirror, lease keep-alive) and bash completion.
 If Debian's etcdctl is installed, both tools must print the same output.
 """
-import os
 import signal
 import subprocess
 import threading
 import time
 
-from cairn_test import HANG_S, until
+from cairn_test import HANG_S, environment, until
 
 TOOLS = ('cairnctl', 'debian-etcdctl')
 
@@ -17,9 +16,7 @@ class Command:
     """A long-running command whose output is read line by line."""
 
     def __init__(self, t, server, *args, ctl='cairnctl', env=None):
-        e = {k: v for k, v in os.environ.items() if not k.startswith(('ETCD_', 'ETCDCTL_'))}
-        e['ETCDCTL_API'] = '3'
-        e.update(env or {})
+        e = environment({'ETCDCTL_API': '3'}, env)
         self.p = subprocess.Popen([str(t.bin(ctl)), '--endpoints', server.endpoint, *args], env=e, cwd=t.dir,
                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         t.processes.append(self.p)

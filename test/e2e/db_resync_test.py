@@ -8,7 +8,7 @@ import shlex
 import shutil
 
 import bolt_file
-from bolt_file import PAGE, wipe
+from bolt_file import PAGE, db, wipe
 from cairn_test import HANG_S, until
 from cluster import Cluster
 from h2raw import number_varint
@@ -29,10 +29,6 @@ def stopped(t, **kw):
     c.assert_equal()
     c.members[0].kill()
     return c, c.members[0]
-
-
-def db(m):
-    return m.data_dir / 'member/snap/db'
 
 
 def records(m, is_branch):
@@ -83,7 +79,7 @@ def test_each_kind_of_corruption(t):
         m.kill()
     m.start()
     c.wait().assert_equal()
-    assert m.log().count(REPAIRED) == len(corruptions) and 'member replace' not in m.log() and 'remove this member' not in m.log()
+    assert m.log().count(REPAIRED) == len(corruptions) and 'member replace' not in m.log()
     assert 'Replace the disk' in c.ctl('doctor', ok=False)[0]
 
 

@@ -5,13 +5,12 @@ import json
 import shutil
 import signal
 import subprocess
-import time
 
 import pytest
 
 from cairn_test import HANG_S, ROOT, Skip, free_port
 from name_server import NameServer, private_namespaces
-from proxy_test import Proxy
+from proxy import Proxy
 
 DOMAIN = 'test.example'
 MISSING = 'lookup _{0}._tcp.test.example on 127.0.0.1:53: no such host'
@@ -146,10 +145,8 @@ def test_truncated_response_is_retried_over_tcp(t):
     others = [('m2', port) for port in range(1, 30)]
     name_server(etcd_server=[*others, ('m1', s.peer_port)])
     s.start(wait=False)
-    end = time.monotonic() + HANG_S
-    while len(found := rows(s, 'got bootstrap from DNS for etcd-server')) != 30:
-        assert time.monotonic() < end and s.process.poll() is None, s.log()
-        time.sleep(0.02)
+    s.until('30 records are logged', lambda: len(rows(s, 'got bootstrap from DNS for etcd-server')) == 30)
+    found = rows(s, 'got bootstrap from DNS for etcd-server')
     assert found[-1]['node'] == f'm1=http://m1.{DOMAIN}:{s.peer_port}', found
     assert _names[0].queries.count((f'_etcd-server._tcp.{DOMAIN}', 'SRV')) == 2, _names[0].queries
 

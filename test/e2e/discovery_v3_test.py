@@ -2,9 +2,8 @@
 """Tests --discovery-token and --discovery-endpoints, which bootstrap a new cluster through another cluster. Expected
 messages are those of etcd 3.7.1; test/interop/mixed_discovery_test.py compares them with the real program.
 """
-import time
 
-from cairn_test import HANG_S, free_port
+from cairn_test import free_port, until
 from cluster import Cluster
 from discovery_v3 import FAILED, REGISTRY, fails, member, rows, start_together
 
@@ -15,13 +14,6 @@ def service(t, **sizes):
     for token, size in sizes.items():
         s.ctl('put', f'{REGISTRY}/{token}/_config/size', str(size))
     return s
-
-
-def wait_for(s, message, count=1):
-    end = time.monotonic() + HANG_S
-    while len(rows(s, message)) < count:
-        assert time.monotonic() < end and s.process.poll() is None, s.log()
-        time.sleep(0.02)
 
 
 def members_of(s):
@@ -52,7 +44,7 @@ def test_a_late_member_is_rejected(t):
     d = service(t, tk=2)
     servers = [member(t, f'm{i}', 'tk', d.url) for i in (1, 2)]
     servers[0].start(wait=False)
-    wait_for(servers[0], 'waiting for peers from discovery service')
+    servers[0].wait_for_log('waiting for peers from discovery service')
     servers[1].start()
     servers[0].wait_ready()
     third = member(t, 'm3', 'tk', d.url)
@@ -77,10 +69,7 @@ def test_concurrent_registrations_exceed_the_size(t):
     servers = [member(t, f'm{i}', 'tk', d.url) for i in range(5)]
     for s in servers:
         s.start(wait=False)
-    end = time.monotonic() + HANG_S
-    while sum(s.process.poll() is None for s in servers) > 2:
-        assert time.monotonic() < end
-        time.sleep(0.05)
+    until('all but two members exit', lambda: sum(s.is_running() for s in servers) <= 2)
     joined = [s for s in servers if s.process.poll() is None]
     for s in joined:
         s.wait_ready()
@@ -140,7 +129,7 @@ def test_retries_until_the_service_is_up(t):
     d = t.server(name='service')
     s = member(t, 'm1', 'tk', f'{d.url},http://127.0.0.1:{free_port()}', '--discovery-request-timeout', '500ms')
     s.start(wait=False)
-    wait_for(s, 'retry connecting to discovery service')
+    s.wait_for_log('retry connecting to discovery service')
     assert rows(s, 'failed to get cluster size from discovery service')[0]['error'] == 'context deadline exceeded'
     assert 'connection refused' in rows(s, 'retrying of unary invoker failed')[0]['error']
     d.start()
@@ -155,14 +144,14 @@ def test_recovers_from_a_compacted_watch(t):
     d = service(t, tk=2)
     first = member(t, 'm1', 'tk', d.url)
     first.start(wait=False)
-    wait_for(first, 'waiting for peers from discovery service')
+    first.wait_for_log('waiting for peers from discovery service')
     port = d.client_port
     d.stop()
     d.client_port = free_port()
     d.start()
     second = member(t, 'm2', 'tk', d.url)
     second.start(wait=False)
-    wait_for(second, 'discovery joined cluster successfully')
+    second.wait_for_log('discovery joined cluster successfully')
     d.ctl('compact', str(d.json('put', 'a', 'b')['header']['revision']))
     d.stop()
     d.client_port = port

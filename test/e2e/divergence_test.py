@@ -9,6 +9,7 @@ import urllib.error
 import urllib.request
 
 import bolt_file
+from bolt_file import db, forge
 from cairn_test import HANG_S, Skip, until
 from cluster import Cluster
 from conditions import active_conditions, expect_cleared, expect_condition
@@ -16,18 +17,6 @@ from conditions import active_conditions, expect_cleared, expect_condition
 VALUE = 'the value that was written'
 LOG_MIB = 8  # LIMIT_RAFT_LOG_BYTES
 REJECTED = 'differs from the majority'
-
-
-def db(m):
-    return m.data_dir / 'member/snap/db'
-
-
-def forge(path, text):
-    """Changes the text without changing any CRC32C over it, by adding the generator polynomial."""
-    data = path.read_bytes()
-    forged = bytes(a ^ b for a, b in zip(text, b'\xf1\x76\xec\x05\x01'.ljust(len(text), b'\0')))
-    assert text in data
-    path.write_bytes(data.replace(text, forged))
 
 
 def get(m):

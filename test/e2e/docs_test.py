@@ -8,7 +8,7 @@ import sys
 
 import docs_reference
 from browser import Browser
-from cairn_test import HANG_S, ROOT, Skip, free_port, until
+from cairn_test import HANG_S, PROXY_ENV, ROOT, Skip, free_port, until
 from http_raw import request
 
 NOT_FOUND = '404 page not found\n'
@@ -41,7 +41,7 @@ def string_literals():
 def build_site(t, *args):
     """Returns the site's directory, and the log and exit status of the build. The first call installs MkDocs."""
     site = t.dir / 'site'
-    _, log, rc = t.run([str(ROOT / 'tools/docs.sh'), str(t.build), 'build', '--site-dir', str(site), *args], ok=False)
+    _, log, rc = t.run([str(ROOT / 'tools/docs.sh'), str(t.build), 'build', '--site-dir', str(site), *args], ok=False, env=PROXY_ENV)
     if rc == 77:
         raise Skip(log.strip().splitlines()[-1])
     return site, log, rc

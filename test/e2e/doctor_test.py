@@ -3,45 +3,16 @@ in a healthy one.
 """
 import json
 import re
-import shutil
 import tarfile
 
 import pytest
 
-import auto_restore_test
-from cairn_test import ROOT, Skip, free_port, until
-from cluster import Cluster, Member
+from backups import fast_cluster
+from cairn_test import ROOT, free_port, until
+from cluster import Cluster, Member, lose
 from conditions import DOCTOR_PAGE, TABLE, doctor_entries
-from failpoint_test import failpoint_request
-from tls_test import Certs, TlsServer
-
-CLOCK = r'''
-#define _GNU_SOURCE
-#include <stdlib.h>
-#include <sys/syscall.h>
-#include <time.h>
-#include <unistd.h>
-int clock_gettime(clockid_t id, struct timespec *ts)
-{
-    int rv = (int)syscall(SYS_clock_gettime, id, ts);
-    const char *off = getenv("TEST_CLOCK_AHEAD_S");
-    if (id == CLOCK_REALTIME && off != NULL) {
-        long long ns = ts->tv_sec * 1000000000LL + ts->tv_nsec + (long long)(atof(off) * 1e9);
-        *ts = (struct timespec){ns / 1000000000, ns % 1000000000};
-    }
-    return rv;
-}
-'''
-
-
-def clock_ahead(t, seconds):
-    """Returns the environment for a process whose wall clock is `seconds` ahead."""
-    if shutil.which('cc') is None:
-        raise Skip('no compiler to build the clock skew library')
-    lib = t.dir / 'clock.so'
-    if not lib.exists():
-        t.run(['cc', '-shared', '-fPIC', '-o', str(lib), '-x', 'c', '-'], input=CLOCK)
-    return {'LD_PRELOAD': str(lib), 'TEST_CLOCK_AHEAD_S': str(seconds)}
+from process_faults import clock_ahead, failpoint_request
+from tls_server import Certs, TlsServer
 
 
 def fails(t, *args, ctl='cairnctl', rc=1, env=None):
@@ -282,13 +253,13 @@ def test_different_member_lists(t):
 
 
 def test_restore_in_progress(t):
-    c, _ = auto_restore_test.cluster(t, is_tls=True)
+    c, _ = fast_cluster(t, is_tls=True)
     c.start().ctl('backup', 'wait')
-    auto_restore_test.lose(c.members)
+    lose(c.members)
     m1 = c.members[0]
     m1.env = {'CAIRN_RESTORE': 'latest'}
     m1.start()
-    auto_restore_test.wait_for(m1, 'RESTORE_WITHOUT')
+    m1.wait_for_log('RESTORE_WITHOUT')
     for args in ([], ['--user=root:secret']):
         rc, found, report = doctor(c, *args, members=[m1])
         assert (rc, found) == (2, {('restore', ''): 'critical'}), report
@@ -299,7 +270,7 @@ def test_member_being_replaced(t):
     """The stopped endpoint and the two remaining voters are part of the replacement, not problems of their own."""
     c = Cluster(t).start()
     m3 = c.members[2]
-    auto_restore_test.lose([m3])
+    lose([m3])
     script = c.ctl('member', 'replace', 'm3')[0]
     rc, found, report = doctor(c)
     assert (rc, found) == (1, {('unstarted', ''): 'warning'}), report

@@ -4,8 +4,9 @@ import base64
 import select
 import socket
 
-import h2raw
 import pytest
+
+import h2raw
 from cairn_test import HANG_S, ROOT, free_port
 from h2client import tls_context
 from http_raw import Request, post, request

@@ -112,10 +112,7 @@ def test_full_disk_of_a_follower(t):
 
 def write_many(c, prefix, count):
     clients = history.Clients(c, ['stream', prefix, 2, 20], timeout_ms=20000)
-    end = time.monotonic() + 2 * HANG_S
-    while clients.path.read_bytes().count(b'\n') < count:
-        assert time.monotonic() < end, 'too slow'
-        time.sleep(0.2)
+    until(f'{count} operations', lambda: clients.path.read_bytes().count(b'\n') >= count, 2 * HANG_S)
     ops = clients.stop()
     assert sum(o.outcome == 'ok' for o in ops) >= count
     return ops
@@ -179,16 +176,15 @@ def two_down(t, keep_leader):
     for m in down:
         m.kill()
     begin = time.monotonic()
-    time.sleep(1)
     assert 'value' in c.ctl('get', 'here', '--consistency=s', members=[keep])[0]
-    time.sleep(8)
+    # The request timeout is 7 s. The members return only after a request has met it.
+    ended = until('a request ends', lambda: [o for o in failover.completed_ops(clients) if o.call >= begin])
     assert 'value' in c.ctl('get', 'here', '--consistency=s', members=[keep])[0]
     down[0].start()
     failover.wait_for_writes(clients, time.monotonic())
     down[1].start()
     ops = clients.stop()
-    # With a request timeout of 7 s, requests started in the first second time out before the member returns.
-    errors = errors_between(ops, begin, begin + 0.8)
+    errors = errors_between(ended, begin, time.monotonic())
     assert errors and set(errors) <= {TIMED_OUT, LEADER_FAIL, CONN_LOST, DEADLINE}, dict(errors)
     assert min(min(s) for s in errors.values()) > 6, dict(errors)
     print_errors(errors)

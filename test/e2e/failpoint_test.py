@@ -3,11 +3,10 @@ acknowledged write.
 """
 import subprocess
 import time
-import urllib.error
-import urllib.request
 
 from cairn_test import HANG_S, ROOT, free_port, until
 from cluster import Cluster
+from process_faults import failpoint_request
 
 DEF = (ROOT / 'src' / 'common' / 'base' / 'failpoint.def').read_text()
 NAMES = [line[len('FAILPOINT_DEF('):-1] for line in DEF.splitlines() if line.startswith('FAILPOINT_DEF(')]
@@ -23,17 +22,6 @@ BY_DEFRAG = ['defragBeforeCopy', 'defragBeforeRename']
 BY_SNAPSHOT = ['applyAfterOpenSnapshot', 'applyBeforeOpenSnapshot', 'raftAfterApplySnap', 'raftAfterSaveSnap',
                'raftAfterWALRelease', 'raftBeforeApplySnap', 'raftBeforeFollowerSend', 'raftBeforeSaveSnap',
                'raftBeforeWALSaveSnaphot']
-
-
-def failpoint_request(port, method, path, body=None):
-    """Sends a request to the failpoint port. Returns (status, body)."""
-    req = urllib.request.Request(f'http://127.0.0.1:{port}{path}', method=method,
-                                 data=None if body is None else body.encode())
-    try:
-        with urllib.request.urlopen(req, timeout=HANG_S) as r:
-            return r.status, r.read().decode()
-    except urllib.error.HTTPError as e:
-        return e.code, e.read().decode()
 
 
 def start_with_failpoints(t, **kw):
@@ -207,7 +195,7 @@ def test_defrag_during_snapshot_install(t):
     follower.env = {'GOFAIL_FAILPOINTS': 'applyAfterOpenSnapshot=sleep("2s")'}
     follower.start(wait=False)
     until('the received database is open', lambda: 'applySnapshot: opened snapshot backend' in follower.log())
-    follower.ctl('defrag', '--command-timeout', f'{HANG_S}s', '--dial-timeout', f'{HANG_S}s')
+    follower.ctl('defrag')
     c.ctl('put', 'k0', 'after', members=others)
     follower.stop()
     follower.env = {}

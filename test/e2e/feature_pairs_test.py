@@ -4,7 +4,7 @@ import shutil
 
 import pytest
 
-from backup_encrypt_test import key_pair
+from backups import key_pair
 from cairn_test import until
 from join import JoinCluster, JoinMember, Writers
 
@@ -62,10 +62,8 @@ def replace_under_load(c, m):
 def assert_backup_is_sound(c):
     backup(c, 'wait')
     backup(c, 'check', '--backup-key=backup.key')
-    try:
-        until('a backup status without findings', lambda: c.ctl('backup', 'status', ok=False)[2] == 0)
-    except AssertionError as e:
-        raise AssertionError(f'{e}\n{c.ctl("backup", "status", ok=False)}') from None
+    until('a backup status without findings', lambda: c.ctl('backup', 'status', ok=False)[2] == 0,
+          details=lambda: c.ctl('backup', 'status', ok=False))
     assert not any(SECRET.encode() in f.read_bytes() for f in (c.t.dir / 'repository').rglob('*') if f.is_file())
 
 

@@ -45,13 +45,6 @@ def start_fails(s, error, rc=1):
     return s.log()
 
 
-def wait_for(s, text):
-    end = time.monotonic() + HANG_S
-    while text not in s.log():
-        assert time.monotonic() < end and s.process.poll() is None, s.log()
-        time.sleep(0.02)
-
-
 def test_slow_requests_are_logged(t):
     """Requests above the two duration thresholds are logged with their key, never with a value."""
     s = t.server(args=['--warning-unary-request-duration=1ns', '--warning-apply-duration=1ns']).start()
@@ -59,7 +52,7 @@ def test_slow_requests_are_logged(t):
     s.ctl('get', 'some/', '--prefix', '--limit=3')
     s.ctl('txn', input='value("other") = "a-secret"\n\n\n\n')
     s.ctl('compaction', '2')
-    wait_for(s, 'finished scheduled compaction')
+    s.wait_for_log('finished scheduled compaction')
     assert '\netcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count 1\n' in s.get('/metrics')[1]
     stats = {x['response type']: x for x in lines(s.log()) if x['msg'] == 'request stats'}
     assert stats['/etcdserverpb.KV/Put']['request content'] == 'key:"some/key"', stats
@@ -382,7 +375,7 @@ def test_additional_listeners(t):
               '--listen-client-http-urls', f'http://127.0.0.1:{http}',
               '--listen-metrics-urls', f'http://127.0.0.1:{metrics}']
     s.start(wait=False)
-    wait_for(s, '"traffic":"http"')
+    s.wait_for_log('"traffic":"http"')
     tool = str(t.bin('cairnctl'))
     for endpoint in (s.endpoint, f'[::1]:{port6}', f'unix://{path}'):
         assert t.run([tool, '--endpoints', endpoint, 'put', 'a', endpoint])[0] == 'OK\n'

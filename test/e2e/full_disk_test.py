@@ -1,5 +1,4 @@
 """Recovery when the database itself has filled its disk, and the size that Status reports."""
-import base64
 import json
 import os
 import pathlib
@@ -8,7 +7,7 @@ import time
 import urllib.error
 import urllib.request
 
-from cairn_test import HANG_S, Skip, until
+from cairn_test import HANG_S, Skip, b64, until
 from cluster import Cluster
 from conditions import expect_cleared, expect_condition
 
@@ -33,10 +32,6 @@ def start_on_small_disk(t, s, size_mib):
     s.start()
     s.disk = pathlib.Path(f'/proc/{s.process.pid}/root{s.data_dir}')
     return s
-
-
-def b64(text):
-    return base64.b64encode(text.encode()).decode()
 
 
 def post(s, path, body):
@@ -67,7 +62,7 @@ def fill(s, value_bytes, keys_per_txn=1):
 
 
 def delete_and_compact(s, prefix):
-    s.ctl('compaction', '--physical', str(s.json('del', '--prefix', prefix)['header']['revision']), '--command-timeout=60s')
+    s.ctl('compaction', '--physical', str(s.json('del', '--prefix', prefix)['header']['revision']))
 
 
 def free_bytes(s):
@@ -79,7 +74,7 @@ def recovers(s):
     before = free_bytes(s)
     delete_and_compact(s, 'k/0/')  # every other record, so that the compaction has to rewrite leaves
     delete_and_compact(s, 'k/1/')
-    s.ctl('defrag', '--command-timeout=60s')
+    s.ctl('defrag')
     assert (s.disk / 'member/snap/db').stat().st_size < 4 * MIB
     s.wait_ready()
     expect_cleared(s, 'disk_nearly_full')

@@ -12,16 +12,12 @@ import subprocess
 import threading
 import time
 
-from cairn_test import HANG_S, free_port
+from cairn_test import HANG_S, b64, free_port, until
 from cluster import Cluster
 from http_raw import Request, post, request
 
 KEY = {'key': 'Zm9v'}
 MB = 1 << 20
-
-
-def b64(data):
-    return base64.b64encode(data).decode()
 
 
 def mask_ids(a, s):
@@ -33,21 +29,6 @@ def mask_ids(a, s):
     for number, name in s.ids:
         text = text.replace(number, name)
     return text
-
-
-def until(condition):
-    end = time.monotonic() + HANG_S
-    while time.monotonic() < end:
-        if condition():
-            return
-        time.sleep(0.02)
-    raise AssertionError('timed out')
-
-
-def metric(s, name):
-    metrics = request(s.client_port, 'GET', '/metrics').text
-    m = re.search(rf'^{re.escape(name)} (\S+)$', metrics, re.M)
-    return float(m.group(1)) if m else None
 
 
 HEAD = '{"header":{"cluster_id":"C","member_id":"M","revision":"%d","raft_term":"2"}'
@@ -131,10 +112,10 @@ def test_bidirectional_watch(t):
     r.end()  # half-close; the watch continues
     post(s.client_port, '/v3/kv/put', {'key': 'Zm9v', 'value': 'Mg=='})
     assert json.loads(next(lines))['result']['events'][0]['kv']['value'] == 'Mg=='
-    assert metric(s, 'etcd_debugging_mvcc_watcher_total') == 1
+    assert s.metric('etcd_debugging_mvcc_watcher_total') == 1
     r.close()
-    until(lambda: metric(s, 'etcd_debugging_mvcc_watcher_total') == 0)
-    until(lambda: metric(s, 'etcd_debugging_mvcc_watch_stream_total') == 0)
+    until('no watcher', lambda: s.metric('etcd_debugging_mvcc_watcher_total') == 0)
+    until('no watch stream', lambda: s.metric('etcd_debugging_mvcc_watch_stream_total') == 0)
 
 
 def test_disappearing_clients(t):
@@ -148,10 +129,10 @@ def test_disappearing_clients(t):
     for i in range(20):
         clients.append(Request(s.client_port, 'POST', '/v3/kv/put', b'', chunked=True))
         clients[-1].send(b'{"key":"Zm9v","value":"')
-    until(lambda: metric(s, 'etcd_debugging_mvcc_watcher_total') == 60)
+    until('60 watchers', lambda: s.metric('etcd_debugging_mvcc_watcher_total') == 60)
     for r in clients:
         r.close()
-    until(lambda: metric(s, 'etcd_debugging_mvcc_watcher_total') == 0)
+    until('no watcher', lambda: s.metric('etcd_debugging_mvcc_watcher_total') == 0)
     assert post(s.client_port, '/v3/kv/range', KEY).status == 200
 
 
@@ -280,8 +261,8 @@ def test_load(t):
     assert not failures, failures
     put = 'grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",' \
         'grpc_type="unary"}'
-    assert metric(s, put) == 800
-    assert metric(s, 'etcd_server_client_requests_total{client_api_version="unknown",type="unary"}') >= 1600
+    assert s.metric(put) == 800
+    assert s.metric('etcd_server_client_requests_total{client_api_version="unknown",type="unary"}') >= 1600
 
 
 def test_http_endpoints(t):
@@ -322,8 +303,8 @@ def test_flags(t):
     assert request(s.client_port, 'GET', '/version').status == 200
     s = t.server(name='split', args=['--listen-client-http-urls', f'http://127.0.0.1:{http_port}'])
     s.start(wait=False)
-    until(lambda: 'ready to serve' in s.log())
-    until(lambda: post(http_port, '/v3/kv/put', {'key': 'Zm9v'}).status == 200)
+    until('the member is ready', lambda: 'ready to serve' in s.log())
+    until('a put succeeds', lambda: post(http_port, '/v3/kv/put', {'key': 'Zm9v'}).status == 200)
     s.ctl('get', 'foo')
 
 
@@ -344,7 +325,7 @@ def test_metrics_extensive(t):
             ('etcd_debugging_server_alarms{alarm_type="NOSPACE",server_id="1"}', 1),
             ('etcd_server_feature_enabled{name="FastLeaseKeepAlive",stage="BETA"}', 1),
             ('promhttp_metric_handler_requests_in_flight', 1)):
-        assert metric(s, name) == value, (name, metric(s, name))
+        assert s.metric(name) == value, (name, s.metric(name))
 
 
 def test_metrics_of_peers(t):
@@ -356,15 +337,15 @@ def test_metrics_of_peers(t):
     local, *others = [f'{x.json("endpoint", "status")[0]["Status"]["header"]["member_id"]:x}'
                       for x in (m, *followers)]
     for other in others:
-        until(lambda: metric(m, f'etcd_network_peer_round_trip_time_seconds_count{{To="{other}"}}'))
-        assert metric(m, f'etcd_network_peer_sent_bytes_total{{To="{other}"}}') > 0
-        assert metric(m, f'etcd_network_peer_received_bytes_total{{From="{other}"}}') > 0
-        assert metric(m, f'etcd_network_active_peers{{Local="{local}",Remote="{other}"}}') == 1
+        until('a round-trip time', lambda: m.metric(f'etcd_network_peer_round_trip_time_seconds_count{{To="{other}"}}'))
+        assert m.metric(f'etcd_network_peer_sent_bytes_total{{To="{other}"}}') > 0
+        assert m.metric(f'etcd_network_peer_received_bytes_total{{From="{other}"}}') > 0
+        assert m.metric(f'etcd_network_active_peers{{Local="{local}",Remote="{other}"}}') == 1
     for other in [local, *others]:
-        assert metric(m, f'etcd_network_known_peers{{Local="{local}",Remote="{other}"}}') == 1
+        assert m.metric(f'etcd_network_known_peers{{Local="{local}",Remote="{other}"}}') == 1
     followers[0].kill()
-    until(lambda: metric(m, f'etcd_network_active_peers{{Local="{local}",Remote="{others[0]}"}}') == 0)
-    assert metric(m, f'etcd_network_disconnected_peers_total{{Local="{local}",Remote="{others[0]}"}}') == 1
+    until('the peer is inactive', lambda: m.metric(f'etcd_network_active_peers{{Local="{local}",Remote="{others[0]}"}}') == 0)
+    assert m.metric(f'etcd_network_disconnected_peers_total{{Local="{local}",Remote="{others[0]}"}}') == 1
 
 
 def test_tls(t):
@@ -380,7 +361,7 @@ def test_tls(t):
         '--listen-client-urls', f'https://127.0.0.1:{port}', '--advertise-client-urls',
         f'https://127.0.0.1:{port}', '--host-whitelist', 'nobody'])
     s.start(wait=False)
-    until(lambda: 'ready to serve' in s.log())
+    until('the member is ready', lambda: 'ready to serve' in s.log())
     a = post(port, '/v3/kv/put', {'key': 'Zm9v', 'value': 'YmFy'}, context=context)
     assert a.status == 200, a
     try:

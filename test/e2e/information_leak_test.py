@@ -9,8 +9,7 @@ import os
 import random
 
 from http_raw import post
-from requests_raw import (AUTH, KV, READ, READWRITE, WRITE, Caller, compare, message, op_delete, op_put,
-                          op_range, op_txn, tree, txn, user)
+from requests_raw import AUTH, KV, READ, READWRITE, WRITE, Caller, compare, message, op_delete, op_put, op_range, op_txn, tree, txn, user
 from watch_stream import fields
 
 REQUESTS = int(os.environ.get('NONINTERFERENCE_REQUESTS', 1500))

@@ -5,7 +5,6 @@ every response and event. Watches on separate connections must receive exactly t
 
 CAIRN_LONG=1 uses 5,000 objects and 50 watches. `make nightly` also runs the tests against etcd 3.7.
 """
-import os
 import re
 import threading
 import time
@@ -14,14 +13,14 @@ import pytest
 
 import kube
 import kube_watch
-from cairn_test import HANG_S
+from cairn_test import HANG_S, OUTER_ENV
 from cluster import Cluster
 from grpc_client import Status
 from h2client import field
 from kube import COMPACTED, FUTURE, Api, Store, prefix_end
 from watch_stream import WatchStream, fields
 
-LONG = bool(os.environ.get('CAIRN_LONG'))
+LONG = bool(OUTER_ENV.get('CAIRN_LONG'))
 OBJECTS, WATCHES = (5000, 50) if LONG else (1200, 12)
 PAGE = 500
 STALE_TXNS = 200
@@ -140,7 +139,6 @@ class Scenario:
 
     def watch_from_list(self):
         """Row 4: watches from the list's revision + 1, and others from the first revision."""
-        s = self.store
         rev = self.api.range(ALL, prefix_end(ALL), count_only=True).rev
         self.watch((PODS, prefix_end(PODS), rev + 1), (ALL, prefix_end(ALL), rev + 1), (pod(3), b'', rev + 1))
         self.watch((PODS, prefix_end(PODS), 2), (MAPS, prefix_end(MAPS), 2), (pod(1), b'', 2))

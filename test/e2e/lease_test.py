@@ -2,31 +2,35 @@
 keep-alive, expiry, restart and leader change.
 """
 import base64
+import functools
 import json
 import re
 import subprocess
-import time
 
 import h2raw as h2
 from abuse import TXN, put
-from cairn_test import HANG_S
+from cairn_test import until
 from cluster import Cluster
 from h2client import field
 
 CTLS = ('cairnctl', 'debian-etcdctl')
-
-
-def wait_for(condition):
-    end = time.monotonic() + HANG_S
-    while not condition():
-        assert time.monotonic() < end, condition
-        time.sleep(0.1)
+SHORT_TTL_S = 8  # for a lease that must both survive a few commands and expire within the test
 
 
 def grant(run, ttl, ctl='cairnctl'):
     words = run('lease', 'grant', str(ttl), ctl=ctl)[0].split()
     assert words[0] == 'lease' and words[2:4] == ['granted', 'with'], words
     return words[1], words[4]
+
+
+def put_with_lease(run, key, ttl, ctl='cairnctl'):
+    """Puts a key with a new lease, and returns the lease. Starts again if a slow machine lets it expire first."""
+    def attempt():
+        lease, _ = grant(run, ttl, ctl)
+        _, err, rc = run('put', key, 'v', f'--lease={lease}', ctl=ctl, ok=False)
+        assert rc == 0 or 'lease not found' in err or 'deadline exceeded' in err, err
+        return rc == 0 and lease
+    return until(f'{key} has a lease', attempt)
 
 
 def test_lease_commands(t):
@@ -61,9 +65,8 @@ def test_lease_commands(t):
 def test_expiry(t):
     s = t.server().start()
     for ctl in CTLS:
-        lease, _ = grant(s.ctl, 2, ctl)
-        s.ctl('put', 'k', 'v', f'--lease={lease}', ctl=ctl)
-        wait_for(lambda: s.ctl('get', 'k')[0] == '')
+        lease = put_with_lease(s.ctl, 'k', 2, ctl)
+        until('the lease expires', lambda: s.ctl('get', 'k')[0] == '')
         out = s.ctl('lease', 'timetolive', lease, ctl=ctl)[0]
         assert out == f'lease {lease} already expired\n', out
     assert s.ctl('lease', 'list')[0] == 'found 0 leases\n'
@@ -71,14 +74,12 @@ def test_expiry(t):
 
 def test_restart_keeps_leases(t):
     s = t.server().start()
-    short, _ = grant(s.ctl, 3)
-    long, _ = grant(s.ctl, 600)
-    s.ctl('put', 'short', 'v', f'--lease={short}')
-    s.ctl('put', 'long', 'v', f'--lease={long}')
+    long = put_with_lease(s.ctl, 'long', 600)
+    put_with_lease(s.ctl, 'short', SHORT_TTL_S)
     s.stop()
     s.start()
     assert s.ctl('get', 'short')[0] == 'short\nv\n'  # the restart resets its TTL
-    wait_for(lambda: s.ctl('get', 'short')[0] == '')
+    until('the lease expires', lambda: s.ctl('get', 'short')[0] == '')
     assert s.ctl('get', 'long')[0] == 'long\nv\n'
     assert s.ctl('lease', 'list')[0] == f'found 1 leases\n{long}\n'
 
@@ -102,29 +103,30 @@ def test_three_members(t):
             lease, _ = grant(run, 300, ctl)
             run('put', 'k' + lease, 'v', f'--lease={lease}', ctl=ctl)
             out = run('lease', 'timetolive', lease, '--keys', ctl=ctl)[0]
-            assert f'granted with TTL(300s), remaining(29' in out and f'[k{lease}]' in out, out
+            assert 'granted with TTL(300s), remaining(29' in out and f'[k{lease}]' in out, out
             out = run('lease', 'keep-alive', '--once', lease, ctl=ctl)[0]
             assert out == f'lease {lease} keepalived with TTL(300)\n', out
             assert run('lease', 'timetolive', '1234', ctl=ctl)[0] == 'lease 0000000000001234 already expired\n'
             run('lease', 'revoke', lease, ctl=ctl)
             assert run('get', 'k' + lease)[0] == ''
-    lease, _ = grant(c.ctl, 4)
-    c.ctl('put', 'kept', 'v', f'--lease={lease}')
-    other, _ = grant(c.ctl, 4)
-    c.ctl('put', 'left', 'v', f'--lease={other}')
-    p = keep_alive(t, followers[0].url, lease, 'cairnctl')
+    p = keep_alive(t, followers[0].url, put_with_lease(c.ctl, 'kept', SHORT_TTL_S), 'cairnctl')
+
+    def check_kept(members):
+        """Waits for the expiry of a younger lease, so that only renewals can have kept the key."""
+        run = functools.partial(c.ctl, members=members)
+        put_with_lease(run, 'left', SHORT_TTL_S + 2)  # a new leader adds an election timeout
+        until('the lease expires', lambda: run('get', 'left')[0] == '')
+        assert run('get', 'kept')[0] == 'kept\nv\n'
     try:
-        wait_for(lambda: c.ctl('get', 'left')[0] == '')
-        assert c.ctl('get', 'kept')[0] == 'kept\nv\n'
+        check_kept(c.members)
         leader.kill()
         c.wait(followers)
-        time.sleep(10)  # longer than the TTL plus an election timeout, so only renewals keep the key
-        assert c.ctl('get', 'kept', members=followers)[0] == 'kept\nv\n'
+        check_kept(followers)
         assert p.poll() is None
     finally:
         p.kill()
         p.communicate()
-    wait_for(lambda: c.ctl('get', 'kept', members=followers)[0] == '')
+    until('the lease expires', lambda: c.ctl('get', 'kept', members=followers)[0] == '')
     leader.start()
     c.wait()
     c.assert_equal()

@@ -2,22 +2,14 @@
 members.
 """
 import base64
-import time
 
 import grpc_call as g
-from cairn_test import HANG_S
+from cairn_test import until
 from cluster import Cluster
 from h2client import Client, field
 from watch_stream import fields
 
 UNKNOWN, DEADLINE_EXCEEDED = 2, 4
-
-
-def wait_for(condition):
-    end = time.monotonic() + HANG_S
-    while not condition():
-        assert time.monotonic() < end, 'timed out'
-        time.sleep(0.05)
 
 
 def keys(ctl, prefix):
@@ -29,7 +21,7 @@ def queue(ctl, port, name, leases):
     calls = []
     for lease in leases:
         calls.append(g.lock(port, name, lease))
-        wait_for(lambda: f'{name}/{lease:x}' in keys(ctl, name + '/'))
+        until('the caller has a key', lambda: f'{name}/{lease:x}' in keys(ctl, name + '/'))
     return calls
 
 
@@ -123,13 +115,13 @@ def test_client_disconnects(t):
     calls = queue(s.ctl, port, 'q', leases)
     calls[0].answer()
     calls[1].cancel()
-    wait_for(lambda: len(keys(s.ctl, 'q/')) == 2)
+    until('the keys of the callers', lambda: len(keys(s.ctl, 'q/')) == 2)
     assert keys(s.ctl, 'q/') == sorted(f'q/{leases[i]:x}' for i in (0, 2))
     g.unlock(port, f'q/{leases[0]:x}')
     calls[2].answer()
     late = g.lock(port, 'q', leases[1], timeout='300m')
     assert late.answer() == (DEADLINE_EXCEEDED, 'context deadline exceeded')
-    wait_for(lambda: keys(s.ctl, 'q/') == [f'q/{leases[2]:x}'])
+    until('the keys of the callers', lambda: keys(s.ctl, 'q/') == [f'q/{leases[2]:x}'])
 
 
 def test_immediate_cancel_leaves_no_key(t):
@@ -144,7 +136,7 @@ def test_immediate_cancel_leaves_no_key(t):
         stream = c.call('/v3lockpb.Lock/Lock', field(1, b'q') + field(2, lease))
         c.reset(stream)
     c.close()
-    wait_for(lambda: keys(s.ctl, 'q/') == [f'q/{holder:x}'])
+    until('the keys of the callers', lambda: keys(s.ctl, 'q/') == [f'q/{holder:x}'])
     assert g.lock_key(g.lock(port, 'r', lease).answer()) == f'r/{lease:x}'
 
 
@@ -160,7 +152,7 @@ def test_many_waiters(t):
         granted = c.call('/etcdserverpb.Lease/LeaseGrant', field(1, 1000) + field(2, lease))
         c.read_until(lambda c: granted in c.ended)
         streams.append(c.call('/v3lockpb.Lock/Lock', field(1, b'q') + field(2, lease)))
-    wait_for(lambda: len(keys(s.ctl, 'q/')) == count + 1)
+    until('the keys of the callers', lambda: len(keys(s.ctl, 'q/')) == count + 1)
     out = s.json('get', 'q/', '--prefix', '--sort-by=CREATE')
     s.ctl('compact', str(out['header']['revision']))
     order = [base64.b64decode(kv['key']).decode() for kv in out['kvs']]
@@ -188,7 +180,7 @@ def test_election(t):
     got = seen.next()
     assert g.leader_kv(got)['value'] == 'one' and g.header(got)['rev'] == leader['rev']
     wait = g.campaign(port, 'e', b, 'two')
-    wait_for(lambda: len(keys(s.ctl, 'e/')) == 2)
+    until('the keys of the callers', lambda: len(keys(s.ctl, 'e/')) == 2)
     assert wait.is_waiting() and seen.is_waiting()
     for value in ('1a', '1b'):
         proclaimed = g.election(port, 'Proclaim', field(1, raw) + field(2, value.encode())).answer()
@@ -231,11 +223,11 @@ def test_candidate_disconnects(t):
     a, b, c = (g.grant(port, 1000) for _ in range(3))
     g.campaign(port, 'e', a, 'a').answer()
     second = g.campaign(port, 'e', b, 'b')
-    wait_for(lambda: len(keys(s.ctl, 'e/')) == 2)
+    until('the keys of the callers', lambda: len(keys(s.ctl, 'e/')) == 2)
     third = g.campaign(port, 'e', c, 'c')
-    wait_for(lambda: len(keys(s.ctl, 'e/')) == 3)
+    until('the keys of the callers', lambda: len(keys(s.ctl, 'e/')) == 3)
     second.cancel()
-    wait_for(lambda: len(keys(s.ctl, 'e/')) == 2)
+    until('the keys of the callers', lambda: len(keys(s.ctl, 'e/')) == 2)
     g.revoke(port, a)
     assert g.leader_key(third.answer())[1]['key'] == f'e/{c:x}'
 
@@ -254,7 +246,7 @@ def test_member_failures(t):
     calls = []
     for i, lease in enumerate(leases):
         calls.append(g.lock(ports[i % 2], 'q', lease))
-        wait_for(lambda: len(keys(cl.ctl, 'q/')) == i + 2)
+        until('the keys of the callers', lambda: len(keys(cl.ctl, 'q/')) == i + 2)
     seen = [g.election(p, 'Observe', field(1, b'q')) for p in ports]
     assert [g.leader_kv(o.next())['key'] for o in seen] == [f'q/{holder:x}'] * 2
     leader.kill()

@@ -15,8 +15,7 @@ import urllib.request
 from cairn_test import HANG_S, until
 from cluster import Cluster
 from conditions import expect_cleared, expect_condition
-
-LOST = 'were removed or replaced'
+from process_faults import LOST
 
 
 def segments(s):

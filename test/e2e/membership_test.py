@@ -6,7 +6,7 @@ import re
 import subprocess
 import time
 
-from cairn_test import HANG_S
+from cairn_test import HANG_S, until
 from cluster import Cluster
 
 
@@ -105,13 +105,6 @@ def test_strict_reconfig_check(t):
     assert rc == 1 and re.search('deadline exceeded|timed out', err), (rc, err)
 
 
-def wait_for(condition):
-    end = time.monotonic() + HANG_S
-    while not condition():
-        assert time.monotonic() < end, condition
-        time.sleep(0.05)
-
-
 def versions(s):
     """Returns the (server, cluster, storage) versions as major.minor."""
     v = json.loads(s.get('/version')[1])
@@ -119,10 +112,7 @@ def versions(s):
 
 
 def wait_versions(s, *want):
-    end = time.monotonic() + HANG_S
-    while versions(s) != want:
-        assert time.monotonic() < end, (versions(s), want)
-        time.sleep(0.05)
+    until(f'the versions {want}', lambda: versions(s) == want, details=lambda: versions(s))
 
 
 def test_downgrade_and_upgrade(t):
@@ -146,7 +136,7 @@ def test_downgrade_and_upgrade(t):
     s.stop()
     s.start()
     wait_versions(s, '3.6', '3.6', '3.6')
-    wait_for(lambda: s.ctl('endpoint', 'status')[0].endswith(', , , false\n'))
+    until('the downgrade ends', lambda: s.ctl('endpoint', 'status')[0].endswith(', , , false\n'))
     assert s.ctl('downgrade', 'validate', '3.5')[0] == 'Downgrade validate success, cluster version 3.6\n'
     s.stop()
     s.start()
@@ -172,7 +162,7 @@ def test_downgrade_under_the_name_etcd(t):
     wait_versions(s, '3.7', '3.6', '3.6')
     s.stop()
     s.start()
-    wait_for(lambda: s.ctl('endpoint', 'status')[0].endswith(', , , false\n'))
+    until('the downgrade ends', lambda: s.ctl('endpoint', 'status')[0].endswith(', , , false\n'))
     assert versions(s) == ('3.6', '3.6', '3.6')
     s.stop()
     s.binary = str(t.bin('etcd'))
@@ -194,7 +184,7 @@ def test_restart_before_the_version_is_settled(t):
     a.start()
     b.start()
     c.wait([a, b])
-    wait_for(lambda: versions(a)[:2] == ('3.7', '3.0'))
+    until('the cluster version is 3.0', lambda: versions(a)[:2] == ('3.7', '3.0'))
     a.stop()
     a.start()
     c.wait([a, b])
@@ -255,7 +245,7 @@ def test_early_clients(t):
     for s in members:
         s.args = ['--initial-cluster', cluster]
     members[0].start(wait=False)
-    wait_for(lambda: 'now serving peer/client/metrics' in members[0].log())
+    until('the member serves', lambda: 'now serving peer/client/metrics' in members[0].log())
     timeouts = [f'--command-timeout={HANG_S}s', f'--dial-timeout={HANG_S}s']
     early = subprocess.Popen([t.bin('cairnctl'), '--endpoints', members[0].endpoint, *timeouts, 'put', 'a', 'b'],
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
@@ -277,31 +267,31 @@ def leader_of(members):
 def test_learner_lifecycle(t):
     """A learner joins, is promoted through a follower, becomes leader, and is removed."""
     members, cluster = start_three(t)
-    wait_for(lambda: leader_of(members) is not None)
+    until('a leader', lambda: leader_of(members) is not None)
     leader = members[leader_of(members)]
     follower = next(s for s in members if s is not leader)
     n4 = t.server(name='n4')
     peer = f'http://127.0.0.1:{n4.peer_port}'
-    wait_for(lambda: follower.ctl('member', 'add', 'n4', '--learner', f'--peer-urls={peer}', ok=False)[2] == 0)
+    until('the learner is added', lambda: follower.ctl('member', 'add', 'n4', '--learner', f'--peer-urls={peer}', ok=False)[2] == 0)
     n4.args = ['--initial-cluster', f'{cluster},n4={peer}', '--initial-cluster-state', 'existing']
     n4.start(wait=False)
     new = next(i for i, rest in ids(leader) if peer in rest)
-    wait_for(lambda: [new, f'started, n4, {peer}, {n4.url}, true'] in ids(leader))
+    until('the learner starts', lambda: [new, f'started, n4, {peer}, {n4.url}, true'] in ids(leader))
     expect_error(n4, 'etcdserver: rpc not supported for learner', 'member', 'list')
     expect_error(n4, 'etcdserver: rpc not supported for learner', 'get', 'a')
     assert n4.ctl('get', 'a', '--consistency=s')[2] == 0
     expect_error(leader, 'etcdserver: bad leader transferee', 'move-leader', new)
     expect_error(follower, f'no leader endpoint given at [{follower.endpoint}]', 'move-leader', new, rc=128)
     expect_error(follower, 'etcdserver: member not found', 'member', 'promote', '99')
-    wait_for(lambda: follower.ctl('member', 'promote', new, ok=False)[2] == 0)
+    until('the learner is promoted', lambda: follower.ctl('member', 'promote', new, ok=False)[2] == 0)
     expect_error(follower, 'etcdserver: can only promote a learner member', 'member', 'promote', new)
     out = leader.ctl('move-leader', new)[0]
     assert out.endswith(f' to {new}\n'), out
-    wait_for(lambda: leader_of([*members, n4]) == 3)
+    until('n4 leads', lambda: leader_of([*members, n4]) == 3)
     follower.ctl('member', 'remove', new)
     assert n4.process.wait(HANG_S) == 0, n4.log()[-2000:]
     assert all('n4' not in rest for _, rest in ids(follower))
-    wait_for(lambda: follower.ctl('put', 'a', 'b', ok=False)[2] == 0)
+    until('a write succeeds', lambda: follower.ctl('put', 'a', 'b', ok=False)[2] == 0)
 
 
 def test_invalid_joins_are_rejected(t):
@@ -328,10 +318,10 @@ def test_corruption_checks(t):
     value = 'a-value-that-is-nowhere-else'
     members[0].ctl('put', 'k', value)
     members[0].ctl('put', 'k2', 'x')
-    wait_for(lambda: any('"number-of-peers-checked":2' in s.log() for s in members))
+    until('both peers are checked', lambda: any('"number-of-peers-checked":2' in s.log() for s in members))
     rev = members[0].json('get', 'k2')['header']['revision']
     members[0].ctl('compaction', str(rev))
-    wait_for(lambda: any('successfully checked hash on whole cluster' in s.log() for s in members))
+    until('the hash check passes', lambda: any('successfully checked hash on whole cluster' in s.log() for s in members))
     members[0].ctl('put', 'k3', 'x')  # for the compacted revision itself, members return a cached hash
     bad = members[(leader_of(members) + 1) % 3]
     good = next(s for s in members if s is not bad)
@@ -359,7 +349,7 @@ def test_corruption_checks(t):
     assert f'{own_id} found data inconsistency with peers' in bad.log()
     bad.args[-3] = '--feature-gates=CompactHashCheck=true'
     bad.start(wait=False)
-    wait_for(lambda: 'CORRUPT' in good.ctl('alarm', 'list')[0])
+    until('the alarm', lambda: 'CORRUPT' in good.ctl('alarm', 'list')[0])
     assert good.ctl('alarm', 'list')[0] == f'memberID:{int(own_id, 16)} alarm:CORRUPT\n'
     expect_error(good, 'etcdserver: corrupt cluster', 'put', 'a', 'b')
     assert good.ctl('get', 'k')[0] == f'k\n{value}\n'

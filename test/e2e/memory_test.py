@@ -31,9 +31,8 @@ def test_a_burst_of_large_lists(t):
             s.ctl('put', 'mine', str(i))
     for p in [writer, *readers]:
         p.close()
-    print(f'  {before:.0f} MiB, peak {peak:.0f}')
+    assert peak < before + 128  # the limit of unread responses
     until('memory is released', lambda: s.memory_mib() < before + 24)
-    print(f'  then {s.memory_mib():.0f}')
 
 
 def test_client_that_never_reads(t):

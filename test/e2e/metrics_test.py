@@ -5,7 +5,7 @@ process and Go runtime metrics. test/unit/metrics tests the exposition format.
 import re
 import time
 
-from cairn_test import HANG_S
+from cairn_test import HANG_S, until
 from cluster import Cluster
 
 REQUIRED_METRICS = {
@@ -47,10 +47,8 @@ def test_required_metrics_are_exported(t):
     c.ctl('put', 'a', 'b', members=[leader])
     next(m for m in c.members if m is not leader).kill()
     want = {name for names in REQUIRED_METRICS.values() for name in names.split()}
-    end = time.monotonic() + HANG_S
-    while missing := want - set(samples(leader)):  # the send failure series appears only after the first failure
-        assert time.monotonic() < end, missing
-        time.sleep(0.1)
+    # The send failure series appears only after the first failure.
+    until('all series', lambda: want <= set(samples(leader)), details=lambda: want - set(samples(leader)))
 
 
 def test_values_are_plausible(t):

@@ -9,7 +9,7 @@ import random
 
 import bolt_file
 from bolt_file import PAGE, wipe
-from cairn_test import HANG_S, Server, free_port, until
+from cairn_test import HANG_S, Server, until
 from cluster import Cluster
 from conditions import expect_condition
 
@@ -97,7 +97,7 @@ def test_all_corrupt_pages_are_repaired(t):
     for _ in range(LEASES):  # too many for an inline bucket
         c.ctl('lease', 'grant', '3600')
     healthy = c.assert_equal()  # also ensures that all data is on disk
-    want = c.ctl('--command-timeout', f'{HANG_S}s', 'get', '', '--prefix', members=c.members[1:])[0]
+    want = c.ctl('get', '', '--prefix', members=c.members[1:])[0]
     path = m.data_dir / 'member/snap/db'
     corrupted = corrupt(path, random.Random(1))
 

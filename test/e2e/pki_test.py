@@ -11,10 +11,10 @@ import pytest
 from cairn_test import until
 from cluster import Member
 from conditions import expect_cleared, expect_condition
-from ctl_config_test import ctl, fails, write
-from doctor_test import clock_ahead
+from ctl_config import ctl, fails, write
 from operations import BUILT_IN, CLUSTER, Run, covers
 from pki import PkiCluster, PkiMember, is_rejected, peer_pair, pki, soak, tls_context
+from process_faults import clock_ahead
 
 DAY_S = 86400
 

@@ -3,7 +3,6 @@ clients that never read. After every case the server must still serve other clie
 
 CAIRN_LONG=1 uses the full load (a list of 1 GB).
 """
-import os
 import resource
 import socket
 import struct
@@ -12,10 +11,10 @@ import threading
 import pytest
 
 import h2raw as h2
-from cairn_test import Skip
+from cairn_test import OUTER_ENV, Skip
 
 RANGE_A = b'\x0a\x01a'
-LONG = bool(os.environ.get('CAIRN_LONG'))
+LONG = bool(OUTER_ENV.get('CAIRN_LONG'))
 
 
 def rss_kib(server):

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from cairn_test import memory_mib
+from cairn_test import memory_mib, until
 from grpc_client import Client, ConnectionLost
-from proxy_test import Proxy, until
+from proxy import Proxy
 from requests_raw import KV, message, op_put, op_range, txn
 
 KEEP_ALIVE, WATCH = '/etcdserverpb.Lease/LeaseKeepAlive', '/etcdserverpb.Watch/Watch'
@@ -67,7 +67,7 @@ def test_paused_streams_are_charged(t):
     silent = Client(p.port, window=0)
     for count in range(1, 100):
         silent.open('/etcdserverpb.Maintenance/Snapshot', b'')
-        until(lambda: s.log().count('successfully sent database snapshot') == count or 'unread responses' in p.log())
+        until('the snapshot is sent or rejected', lambda: s.log().count('successfully sent database snapshot') == count or 'unread responses' in p.log())
         if 'unread responses' in p.log():
             break
     assert 'bytes of unread responses' in p.log() and 'unread responses' not in s.log()

@@ -1,64 +1,21 @@
 """Tests `gateway start` and `grpc-proxy start` (cli.md 1.10, 1.11): forwarding to a cluster, member failures and
-usage errors. Also repeats the scenarios of watch_test.py through the proxy.
+usage errors. Also repeats the scenarios of lib/watch_scenarios.py through the proxy.
 """
 import json
 import re
-import signal
 import socket
 import subprocess
 import threading
 import time
 
-import watch_test
-from cairn_test import HANG_S, Server, free_port
+import watch_scenarios
+from cairn_test import HANG_S, Server, free_port, until
 from cluster import Cluster
 from grpc_call import Call
 from h2client import field
 from http_raw import request
+from proxy import READY, Proxy
 from watch_stream import WatchStream, short
-
-READY = {'gateway': 'ready to proxy client requests', 'grpc-proxy': 'started gRPC proxy'}
-
-
-def until(condition):
-    end = time.monotonic() + HANG_S
-    while time.monotonic() < end:
-        got = condition()
-        if got:
-            return got
-        time.sleep(0.02)
-    raise AssertionError('timed out')
-
-
-class Proxy:
-    """A running gateway or grpc-proxy process."""
-
-    def __init__(self, t, kind, endpoints, *args, port=None, scheme='', binary=None):
-        self.t, self.port = t, port or free_port()
-        self.address = f'127.0.0.1:{self.port}'
-        self.url = scheme + self.address
-        self.log_path = t.dir / f'{kind}-{self.port}.log'
-        cmd = [str(binary or t.bin('cairn')), kind, 'start', '--listen-addr', self.address, '--endpoints', endpoints, *args]
-        if kind == 'grpc-proxy' and '--advertise-client-url' not in args:
-            cmd += ['--advertise-client-url', self.url]
-        with open(self.log_path, 'wb') as log:
-            self.process = subprocess.Popen(cmd, stdout=log, stderr=log, cwd=t.dir)
-        t.processes.append(self.process)
-        until(lambda: READY[kind] in self.log() or self.process.poll() is not None)
-        assert self.process.poll() is None, self.log()
-
-    def log(self):
-        return self.log_path.read_text(errors='replace')
-
-    def ctl(self, *args, ok=True, input=None, flags=()):
-        return self.t.run([str(self.t.bin('cairnctl')), '--endpoints', self.url, *flags, *args], ok=ok, input=input)
-
-    def json(self, *args):
-        return json.loads(self.ctl(*args, '-w', 'json')[0])
-
-    def stop(self):
-        self.process.send_signal(signal.SIGTERM)
-        assert self.process.wait(HANG_S) == -signal.SIGTERM
 
 
 def run_basic_commands(front, t):
@@ -95,13 +52,13 @@ def check_member_failures(t, kind, *args):
     lines = []
     threading.Thread(target=lambda: lines.extend(iter(watch.stdout.readline, '')), daemon=True).start()
     number = 0
-    until(lambda: front.ctl('put', 'w', 'first') and lines)
+    until('the first event', lambda: front.ctl('put', 'w', 'first') and lines)
     for m in c.members:
         m.kill()
         for _ in range(5):  # a write may be lost with its member, and the proxy does not resend it
             number += 1
-            until(lambda: front.ctl('put', 'w', str(number), ok=False)[2] == 0)
-        until(lambda: f'{number}\n' in lines)
+            until('a put succeeds', lambda: front.ctl('put', 'w', str(number), ok=False)[2] == 0)
+        until('the event', lambda: f'{number}\n' in lines)
         m.start()
         c.wait()
     values = [int(v) for v in lines[2::3] if v != 'first\n']
@@ -126,7 +83,7 @@ def test_gateway_skips_dead_endpoints(t):
     for _ in range(4):
         g.ctl('put', 'a', 'b')
     assert g.log().count('deactivated endpoint') == 1, g.log()
-    until(lambda: 'failed to activate endpoint (stay inactive for another interval)' in g.log())
+    until('the endpoint stays inactive', lambda: 'failed to activate endpoint (stay inactive for another interval)' in g.log())
     assert f'dial tcp {dead}: connect: connection refused' in g.log()
     g.stop()
 
@@ -148,7 +105,7 @@ def test_gateway_without_descriptors(t):
     assert 'deactivated' not in g.log(), g.log()
     for c in clients:
         c.close()
-    until(lambda: g.ctl('put', 'a', 'b', ok=False)[2] == 0)
+    until('a put succeeds', lambda: g.ctl('put', 'a', 'b', ok=False)[2] == 0)
     g.stop()
 
 
@@ -208,13 +165,13 @@ def test_member_list_returns_proxies(t):
     def listed():
         return sorted(m['clientURLs'][0] for m in second.json('member', 'list').get('members', []))
 
-    until(lambda: listed() == sorted([first.address, second.address]))
+    until('both proxies are listed', lambda: listed() == sorted([first.address, second.address]))
     time.sleep(5)  # longer than the lease TTL, so it must be renewed
     assert listed() == sorted([first.address, second.address])
     record = json.loads(s.ctl('get', f'proxies/{first.address}', '--print-value-only')[0])
     assert record['Addr'] == first.address and 'name' in json.loads(record['Metadata']), record
     first.stop()
-    until(lambda: listed() == [second.address])
+    until('one proxy is listed', lambda: listed() == [second.address])
 
 
 def test_http_endpoints(t):
@@ -272,12 +229,12 @@ def test_watches_are_shared(t):
         while not got or got[-1] != 'PUT k=1@3':
             got += [short(e) for e in w.read().events]
         assert got == (['PUT k=1@3'] if i % 2 else ['PUT k=0@2', 'PUT k=1@3']), got
-    until(lambda: watchers(s) == 1)  # the cluster sees one coalesced watch
+    until('one watcher', lambda: watchers(s) == 1)  # the cluster sees one coalesced watch
     metrics = request(p.port, 'GET', '/proxy/metrics').text
     assert 'etcd_grpc_proxy_watchers_coalescing_total 49\n' in metrics
     for w in streams:
         w.close()
-    until(lambda: watchers(s) == 0)
+    until('no watcher', lambda: watchers(s) == 0)
 
 
 def test_a_slow_client_costs_the_others_nothing(t):
@@ -345,10 +302,10 @@ def test_tls(t):
 def test_endpoints_follow_the_cluster(t):
     c = Cluster(t, size=3).start()
     p = Proxy(t, 'grpc-proxy', c.members[0].endpoint, '--endpoints-auto-sync-interval', '200ms')
-    until(lambda: all(m.endpoint in p.log() for m in c.members))
+    until('all endpoints are logged', lambda: all(m.endpoint in p.log() for m in c.members))
     c.members[0].kill()
     c.wait(c.members[1:])
-    until(lambda: p.ctl('put', 'a', 'b', ok=False)[2] == 0)
+    until('a put succeeds', lambda: p.ctl('put', 'a', 'b', ok=False)[2] == 0)
 
 
 class ProxiedServer(Server):
@@ -379,4 +336,4 @@ def test_watch_scenarios(t):
                  'slow_and_restart'):
         part = t.part(name)
         part.server = lambda *a, part=part, **kw: ProxiedServer(part, *a, **kw)
-        getattr(watch_test, f'test_{name}')(part)
+        getattr(watch_scenarios, f'test_{name}')(part)

@@ -10,8 +10,7 @@ from cluster import Cluster
 from grpc_client import Client, Status
 from h2client import tls_context
 from http_raw import Request, post
-from requests_raw import (AUTH, KV, VALUE, Caller, compare, message, op_put, op_range, op_txn, tree, txn,
-                          user)
+from requests_raw import AUTH, KV, VALUE, Caller, compare, message, op_put, op_range, op_txn, tree, txn, user
 
 ANONYMOUS = (3, 'etcdserver: user name is empty')
 DENIED = (7, 'etcdserver: permission denied')

@@ -3,64 +3,14 @@
 
 Uses real processes and a file repository. Every test checks the restored data, or that the restore left no files.
 """
-import itertools
 import shutil
 import signal
 import tarfile
 import time
 
-from backup_encrypt_test import key_pair
-from backup_test import utl
+from backups import key_pair, keys, put, quiet_second, repository, restore_error, restored, rfc3339, server, snapshot_restore, uploader, utl
 from cairn_test import ROOT, until
 from cluster import Cluster
-
-numbers = itertools.count()
-
-
-def repository(t, name='repository'):
-    path = t.dir / name
-    path.mkdir()
-    return path, f'file://{path}'
-
-
-def server(t, url, *args, **kw):
-    return t.server(args=['--backup-to', url, '--backup-interval', '1s', *args], **kw)
-
-
-def put(s, *keys):
-    """Writes the keys, waits until they are backed up, and returns the revision."""
-    for key in keys:
-        revision = s.json('put', key, 'value')['header']['revision']
-    s.ctl('backup', 'wait')
-    return revision
-
-
-def restored(t, url, *args):
-    """Starts a server on the restored data. Its attribute `output` holds the output of the restore."""
-    n = next(numbers)
-    file, s = t.dir / f'point{n}.db', t.server(name=f'restored{n}')
-    out, err, _ = utl(t, 'get', file, url, *args)
-    snapshot_restore(t, file, s)
-    s.output = out + err
-    return s.start()
-
-
-def snapshot_restore(t, file, s, *args):
-    peer = f'http://127.0.0.1:{s.peer_port}'
-    t.run([str(t.bin('cairnutl')), 'snapshot', 'restore', str(file), '--data-dir', str(s.data_dir), '--name', s.name,
-           '--initial-cluster', f'{s.name}={peer}', '--initial-advertise-peer-urls', peer, *args])
-
-
-def keys(s, *args):
-    return sorted(s.ctl('get', '', '--prefix', '--keys-only', *args)[0].split())
-
-
-def restore_error(t, url, *args):
-    """Runs a restore that must fail without creating files. Returns its stderr."""
-    before = set(t.dir.iterdir())
-    _, err, rc = utl(t, 'restore', url, '--name', 'default', '--data-dir', t.dir / 'refused', *args, ok=False)
-    assert rc != 0 and set(t.dir.iterdir()) == before, (rc, err)
-    return err
 
 
 def logs(path, timeline=1, with_records=True):
@@ -78,18 +28,6 @@ def status_shows(s, text):
         out, err, rc = s.ctl('backup', 'status', ok=False)
         return text in out + err and rc != 0
     until(f'backup status shows "{text}"', probe)
-
-
-def rfc3339(seconds):
-    return time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime(seconds))
-
-
-def quiet_second():
-    """Returns a timestamp with at least 2 s without writes before and after it."""
-    time.sleep(3.5)
-    at = rfc3339(time.time() - 0.5)
-    time.sleep(2)
-    return at
 
 
 def test_a_missing_log_object_fails_the_restore(t):
@@ -221,13 +159,6 @@ def test_a_new_certificate_starts_a_base_backup(t):
         put(s, name)
         s.stop()
         assert keys(restored(t, url, '--backup-key', key))[-1] == name
-
-
-def uploader(c):
-    def probe():
-        return [m for m in c.members if any(line.startswith('cairn_backup_is_shipping') and line.endswith(' 1')
-                                            for line in m.get('/metrics')[1].splitlines())]
-    return until('a member uploads', probe)[0]
 
 
 def test_times_inside_an_outage_and_a_pause(t):

@@ -6,10 +6,9 @@ import re
 import shutil
 import time
 
-from backup_test import Writer, newest, utl, wait_for_revision
+from backups import Writer, fast_cluster, newest, utl, wait_for_revision
 from cairn_test import until
-from cluster import Cluster, chown, service_user
-from auto_restore_test import cluster, lose, wait_for
+from cluster import Cluster, chown, lose, service_user
 
 
 def failed_start_log(m, **env):
@@ -48,7 +47,7 @@ def files(directory):
 
 def lost_cluster(t, size=1):
     """A cluster that wrote a=1 and then lost all disks."""
-    c, url = cluster(t, size=size)
+    c, url = fast_cluster(t, size=size)
     c.start()
     revision = put(c, 'a', '1')
     wait_for_revision(t, url, revision)
@@ -65,7 +64,7 @@ def drop_uploads(t):
 # ---- no backup to restore ----
 
 def test_empty_repository(t):
-    c, url = cluster(t, size=1)
+    c, url = fast_cluster(t, size=1)
     m = c.members[0]
     for point in ('latest', '1:latest', '7', '2026-01-01T00:00:00Z'):
         log = failed_start_log(m, ETCD_RESTORE=point)
@@ -85,7 +84,7 @@ def test_empty_repository(t):
 
 
 def test_unusable_objects_are_not_an_empty_repository(t):
-    c, url = cluster(t, size=1)
+    c, url = fast_cluster(t, size=1)
     m = c.members[0]
     image = '0001-9f2c41d07be6a855/image/0000000000000000007-20260101T000000Z-77aa01bc/00001-of-00002.zst'
     for name in ('snapshot.db', 'prod/about', '0001-9f2c41d07be6a855/origin', image):
@@ -107,13 +106,13 @@ def test_one_machine_without_its_mount(t):
     m1.args = ['--backup-to', f'file://{t.dir}/mount']
     m1.log_path.unlink()  # the first cluster's election is in it
     m1.start()
-    wait_for(m1, 'pre-candidate')
+    m1.wait_for_log('pre-candidate')
     for setting in ('latest', 'ask'):
         assert 'is starting a new, empty cluster' in failed_start_log(m2, ETCD_RESTORE=setting)
     lose([m1])
     m2.env = {'ETCD_RESTORE': 'latest'}
     m2.start()
-    wait_for(m2, 'waiting for the other members')
+    m2.wait_for_log('waiting for the other members')
     assert 'is restoring this cluster' in failed_start_log(m1)
 
 
@@ -133,7 +132,7 @@ def test_a_failed_restore_leaves_nothing(t):
 # ---- stale restore settings ----
 
 def test_a_point_that_was_restored_before(t):
-    c, url = cluster(t, size=1)
+    c, url = fast_cluster(t, size=1)
     m = c.members[0]
     c.start()
     revision = put(c, 'a', '1')
@@ -205,7 +204,7 @@ def test_a_target_in_an_abandoned_timeline(t):
 
 
 def test_a_drill_does_not_block_the_real_restore(t):
-    c, url = cluster(t, size=1)
+    c, url = fast_cluster(t, size=1)
     c.start()
     wait_for_revision(t, url, put(c, 'a', '1'))
     drill = Cluster(t.part('drill'), size=1, args=c.args)
@@ -223,7 +222,7 @@ def test_a_drill_does_not_block_the_real_restore(t):
 
 
 def test_the_old_cluster_uploads_to_a_later_timeline(t):
-    c, url = cluster(t, size=1)
+    c, url = fast_cluster(t, size=1)
     old = c.members[0]
     c.start()
     wait_for_revision(t, url, put(c, 'a', '1'))
@@ -303,7 +302,7 @@ def test_a_plan_that_another_restore_has_overtaken(t):
     m1, m2 = c.members
     m1.env = m2.env = {'ETCD_RESTORE': 'latest'}
     m1.start()
-    wait_for(m1, 'waiting for the other members')
+    m1.wait_for_log('waiting for the other members')
     (t.dir / 'other').mkdir()
     cluster_id, first_revision = restore_with_cairnutl(t, url, 'm1', 'other')
     m2.start()
@@ -347,7 +346,7 @@ def staging_cluster(t, size):
 
 
 def test_clone_of_a_running_cluster(t):
-    production, url = cluster(t, size=1)
+    production, url = fast_cluster(t, size=1)
     production.start()
     w = Writer(production.members[0], pause_s=0.05)
     w.start()
@@ -357,7 +356,7 @@ def test_clone_of_a_running_cluster(t):
         m.env = {'CAIRN_RESTORE_FROM': url}
         wait_for_revision(t, url, put(production, 'tick', m.name))
         m.start()
-        wait_for(m, 'waiting for the other members')
+        m.wait_for_log('waiting for the other members')
     staging.wait()
     staging.assert_equal()
     assert get(staging, 'a') == '1' and get(staging, 'tick') == 's3'
@@ -374,16 +373,16 @@ def test_clone_of_a_running_cluster(t):
 
 
 def test_clone_of_an_idle_cluster_has_its_newest_users(t):
-    production, url = cluster(t, size=1)
+    production, url = fast_cluster(t, size=1)
     production.start()
     wait_for_revision(t, url, put(production, 'a', '1'))
     staging, _ = staging_cluster(t, 2)
     for m in staging.members:
         production.ctl('role', 'add', f'before-{m.name}')
-        production.ctl('--command-timeout', '30s', 'backup', 'wait')
+        production.ctl('backup', 'wait')
         m.env = {'CAIRN_RESTORE_FROM': url}
         m.start()
-        wait_for(m, 'waiting for the other members')
+        m.wait_for_log('waiting for the other members')
     staging.wait()
     for m in staging.members:
         assert staging.ctl('role', 'list', members=[m])[0].split() == ['before-s1', 'before-s2']

@@ -3,12 +3,9 @@
 import socket
 
 from cairn_test import HANG_S, free_port
+from ctl_config import YAML_WITH_SECRET
 
 SECRET = 'hunter2/xyzzy'
-# Unquoted passwords that YAML takes for an alias, a tagged value or a key.
-YAML_WITH_SECRET = ['password: *hunter2', 'password: !!int hunter2', 'password: &hunter2 [*hunter2]', 'password: {[hunter2]}',
-                    'password: {{hunter2}}', '~: {password: hunter2}', '{password:hunter2}', '{password: a,hunter2}',
-                    '{password: a,hunter2,hunter2}', 'password hunter2: a', 'backup-to: !!int s3://key:hunter2@bucket']
 
 
 def assert_hidden(text):

@@ -2,13 +2,13 @@
 snapshot and restore, kill -9, and a second process on the same directory.
 """
 import json
-import re
 import random
+import re
 import threading
 import urllib.request
 
 import h2client
-from cairn_test import HANG_S, Skip, until
+from cairn_test import HANG_S, until
 
 TXN = 'mod("k1") > "0"\n\nput k1 "changed"\nget k1\n\nput k1 "created"\n\n'
 

@@ -6,8 +6,7 @@ import re
 from cairn_test import Server, until
 from conditions import expect_cleared, expect_condition
 from requests_raw import KV, Caller, message
-from standby import (LEASE, ROOT_USER, Load, Source, Standby, backup_findings, check_state_follows, grant, granted_ttl, restore_source,
-                     value_of)
+from standby import LEASE, ROOT_USER, Load, Source, Standby, backup_findings, check_state_follows, grant, granted_ttl, restore_source, value_of
 
 
 def metric(s, name):

@@ -8,11 +8,11 @@ import time
 
 import pytest
 
+from backups import rfc3339
 from cairn_test import free_port, until
 from conditions import expect_cleared, expect_condition
 from requests_raw import KV, message
-from standby import (ROOT_USER, Source, Standby, backup_findings, grant, granted_ttl, restore_source, rfc3339, run_faults,
-                     value_of)
+from standby import ROOT_USER, Source, Standby, backup_findings, grant, granted_ttl, restore_source, run_faults, value_of
 
 
 def test_standby_is_a_read_only_copy(t):
@@ -180,7 +180,10 @@ def test_backup_keeps_the_version_of_the_source(t):
     s.binary = str(t.bin('etcd'))  # an ordinary member would upgrade itself under this name
     s.start().assert_equal()
     assert s.ctl('upgrade', 'finish', ok=False)[2] != 0 and 'upgrade finish' not in s.ctl('doctor', '-w', 'json', ok=False)[0]
-    time.sleep(5)
+    control = t.server(name='control', binary=s.binary, args=['--compatibility-version=3.6']).start()
+    control.stop()
+    control.args = []
+    control.start().until('the ordinary member upgrades', lambda: json.loads(control.get('/version')[1])['storage'] == '3.7.0')
     assert json.loads(s.get('/version')[1])['storage'] == '3.6.0'
     s.stop()
     s.args += ['--compatibility-version=3.7']

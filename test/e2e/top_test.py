@@ -7,7 +7,7 @@ import json
 import subprocess
 import urllib.request
 
-from auth_test import ALICE, ARGS, DENIED, EMPTY, ROOT, populate, expect_error
+from accounts import ALICE, ARGS, DENIED, EMPTY, ROOT, expect_error, populate
 from cairn_test import HANG_S
 from cluster import Cluster
 from login import login

@@ -10,7 +10,7 @@ import socket
 import subprocess
 import threading
 
-from cairn_test import HANG_S, until
+from cairn_test import HANG_S, environment, until
 from cluster import Cluster
 
 
@@ -164,7 +164,7 @@ def test_waits_for_quorum(t):
 def run_in_terminal(t, command, typed=b'', **env):
     """Runs the command on a pseudo-terminal. Returns (output, exit status)."""
     ours, theirs = pty.openpty()
-    p = subprocess.Popen([str(x) for x in command], stdin=theirs, stdout=theirs, stderr=theirs, env={**os.environ, **env}, cwd=t.dir)
+    p = subprocess.Popen([str(x) for x in command], stdin=theirs, stdout=theirs, stderr=theirs, env=environment(env), cwd=t.dir)
     t.processes.append(p)
     os.close(theirs)
     os.write(ours, typed)

@@ -6,11 +6,10 @@ import subprocess
 
 import pytest
 
-from auto_restore_test import failed_start_log
-from cairn_test import HANG_S, Skip, until
+from cairn_test import HANG_S, Skip, b64, until
 from cluster import Cluster
 from conditions import expect_cleared, expect_condition
-from full_disk_test import b64, post
+from http_raw import post
 
 SECTOR = 512
 NO_COMMIT = ['--backend-batch-interval', '1h']  # the database must not know the last entries
@@ -57,7 +56,7 @@ def test_a_follower_does_not_vote_with_a_shortened_log(t):
     segment = newest_segment(damaged.data_dir)
     zero_sector_of(segment, 'v4')
     before = segment.read_bytes()
-    log = failed_start_log(damaged)
+    log = damaged.failed_start()
     assert 'although it had been synced' in log and 'member replace' in log, log[-3000:]
     _, err, rc = recover(t, damaged.data_dir, str(t.dir / 'recovered.db'), ok=False)
     assert rc == 1 and 'if-the-surviving-disk-is-corrupt' in err, err
@@ -143,5 +142,5 @@ def test_restart_on_a_full_disk(t, tail):
     assert 'corrupt' not in s.log().replace('corrupt-check', '') and 'member replace' not in s.log(), s.log()[-3000:]
     free_disk(s, filler)
     s.wait_ready()
-    until('a write', lambda: post(s, 'kv/put', {'key': b64('b'), 'value': b64('2')}) == '')
+    until('a write', lambda: post(s.client_port, '/v3/kv/put', {'key': b64('b'), 'value': b64('2')}).status == 200)
     assert s.json('get', 'a')['count'] == 1

@@ -12,13 +12,13 @@ import pytest
 import websocket
 from websocket import ABNF
 
-from audit_test import audited, lines
-from cairn_test import HANG_S, ROOT, free_port, until
-from gateway_test import KEY, MB, b64, metric
+from accounts import audited, lines
+from cairn_test import HANG_S, ROOT, b64, free_port, until
 from http_raw import post
 from login import login
 from websocket_client import HANDSHAKE, INVALID_FRAMES, Socket, handshake
 
+KEY, MB = {'key': b64('foo')}, 1 << 20
 CREATE = {'create_request': KEY}
 WATCHERS = 'etcd_debugging_mvcc_watcher_total'
 SMALL_WINDOW = [(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536), (socket.SOL_SOCKET, socket.SO_SNDBUF, 65536)]
@@ -68,10 +68,10 @@ def test_watch(t):
     progress = w.send({'progress_request': {}}).result()
     assert (progress['watch_id'], progress['header']['revision']) == ('-1', '3')
     assert w.send({'cancel_request': {'watch_id': 7}}).result()['canceled']
-    assert metric(s, WATCHERS) == 1
+    assert s.metric(WATCHERS) == 1
     assert w.send_raw(b'\x88\x84\0\0\0\0\x03\xe9ok').rest() == [(ABNF.OPCODE_CLOSE, b'\x03\xe9')]
     watch(t, s).ws.shutdown()  # without a close frame
-    until('the watchers are canceled', lambda: metric(s, WATCHERS) == 0)
+    until('the watchers are canceled', lambda: s.metric(WATCHERS) == 0)
 
 
 def test_keepalive_and_snapshot(t):
@@ -135,7 +135,7 @@ def test_invalid_frames(t):
     for name, data in INVALID_FRAMES + [('length of 2^63', b'\x81\xff\x80' + bytes(11))]:
         frames = watch(t, s).send_raw(data).rest()
         assert [(opcode, payload[:2]) for opcode, payload in frames] == [(ABNF.OPCODE_CLOSE, b'\x03\xea')], name
-    until('the watchers are canceled', lambda: metric(s, WATCHERS) == 0)
+    until('the watchers are canceled', lambda: s.metric(WATCHERS) == 0)
 
 
 def test_oversized_messages(t):

@@ -5,13 +5,12 @@ started with the certificate, serve it, and receive it as a client certificate.
 
 CAIRN_CERTS=REGEX selects a different subset.
 """
-import os
 import pathlib
 import re
 import time
 
 import reference
-from cairn_test import HANG_S, Skip
+from cairn_test import HANG_S, OUTER_ENV
 from server_pair import etcd_programs
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -27,10 +26,7 @@ DIFFERENT = set(re.findall(r'^\w+ (\S+)$', (HERE.parent / 'data' / 'tls' / 'diff
 
 def generate_certs(t):
     """Builds the generator and writes certs.txt and verdicts.txt to t.dir."""
-    try:
-        reference.go_build(HERE / 'certs', t.dir / 'certs', '.')
-    except reference.Missing as e:
-        raise Skip(str(e))
+    reference.go_build(HERE / 'certs', t.dir / 'certs', '.')
     t.run([str(t.dir / 'certs'), 'make', str(t.dir)])
 
 
@@ -123,7 +119,7 @@ def check(t, program, binary, name, verdicts):
 def test_servers_accept_and_reject_like_go(t):
     programs = {'etcd': etcd_programs(t, '3.7')['etcd'], 'cairn': t.bin('cairn')}
     generate_certs(t)
-    cases = {n: v for n, v in unpack(t).items() if re.fullmatch(os.environ.get('CAIRN_CERTS', CASES), n)}
+    cases = {n: v for n, v in unpack(t).items() if re.fullmatch(OUTER_ENV.get('CAIRN_CERTS', CASES), n)}
     assert cases
     bad = [(n, p) for n, v in cases.items() for p, binary in programs.items()
            if (p == 'etcd' or n not in DIFFERENT) and not check(t, p, binary, n, v)]

@@ -2,7 +2,7 @@
 import pytest
 
 from cluster import Cluster
-from compat_pin_test import files, pinned, refusal, wait_for_versions
+from version_pin import files, pinned, wait_for_versions
 
 
 def test_stale_storage_version_does_not_count(t):
@@ -22,7 +22,7 @@ def test_stale_storage_version_does_not_count(t):
 
     s.binary = str(t.bin('etcd'))
     before = files(s.data_dir)
-    assert 'cannot skip a minor version' in refusal(pinned(s, '3.7'))
+    assert 'cannot skip a minor version' in pinned(s, '3.7').failed_start()
     assert files(s.data_dir) == before
     wait_for_versions([pinned(s, '3.5').start()], '3.5', '3.5')
     s.ctl('put', 'b', '2')
@@ -38,7 +38,7 @@ def test_upgrade_from_etcd_one_version_at_a_time(t):
     s.ctl('put', 'a', '1')
     s.kill()
     s.binary = str(t.bin('etcd'))
-    assert 'cannot skip a minor version' in refusal(pinned(s, '3.7'))
+    assert 'cannot skip a minor version' in pinned(s, '3.7').failed_start()
     for pin in ('3.6', '3.7'):
         wait_for_versions([pinned(s, pin).start()], pin, pin)
         s.stop()
@@ -62,7 +62,7 @@ def test_directory_restored_without_the_pin(t, source, pin):
     m1 = c.members[0]
     if pin == '3.6':
         before = files(m1.data_dir)
-        log = refusal(m1)
+        log = m1.failed_start()
         assert 'the snapshot restored into' in log and 'saved before the upgrade to 3.7' in log, log
         assert files(m1.data_dir) == before
         return
@@ -71,7 +71,7 @@ def test_directory_restored_without_the_pin(t, source, pin):
         assert c.ctl('get', 'a')[0] == 'a\n1\n'
         for m in c.members:
             m.kill()
-    assert 'the data directory' in refusal(pinned(m1, source))  # the exception ends when the leader sets a version
+    assert 'the data directory' in pinned(m1, source).failed_start()  # the exception ends when the leader sets a version
 
 
 @pytest.mark.ci

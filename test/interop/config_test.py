@@ -5,12 +5,11 @@ Each configuration file, flag and environment variable in the tables below is gi
 with the same values or fail with the same error. A row is (name, arguments, environment).
 """
 import json
-import os
 import re
 import subprocess
 import time
 
-from cairn_test import HANG_S, free_port
+from cairn_test import HANG_S, environment, free_port
 from server_pair import etcd_programs
 
 # Log messages that report the parsed configuration. Their fields are compared.
@@ -157,9 +156,8 @@ def last_error(lines):
 def outcome(t, binary, settings, args, env):
     """Starts the server. Returns its logged configuration, or its exit code and error if it fails to start."""
     t.dir.joinpath('out').write_text('')
-    clean = {k: v for k, v in os.environ.items() if not k.startswith('ETCD_')}
     with open(t.dir / 'out', 'wb') as out:
-        p = subprocess.Popen([str(binary), *args], stdout=out, stderr=out, cwd=t.dir, env={**clean, **env})
+        p = subprocess.Popen([str(binary), *args], stdout=out, stderr=out, cwd=t.dir, env=environment(env))
     t.processes.append(p)
     end = time.monotonic() + HANG_S
     lines = []

@@ -8,7 +8,6 @@ and set CAIRN_KUBE_APISERVER to the path of kube-apiserver.
 """
 import http.client
 import json
-import os
 import pathlib
 import ssl
 import subprocess
@@ -17,16 +16,16 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / 'lib'), str(HERE)]
-import conda  # noqa: E402
-import reference  # noqa: E402
-from cairn_test import HANG_S, Skip, free_port  # noqa: E402
+import conda
+import reference
+from cairn_test import HANG_S, OUTER_ENV, Skip, free_port
 
 NS = '/api/v1/namespaces/default'
 TOKEN = 'a-token-of-the-test'
 
 
 def apiserver_program(t):
-    return pathlib.Path(os.environ.get('CAIRN_KUBE_APISERVER') or conda.kubernetes(t.build) / 'kube-apiserver')
+    return pathlib.Path(OUTER_ENV.get('CAIRN_KUBE_APISERVER') or conda.kubernetes(t.build) / 'kube-apiserver')
 
 
 class ApiServer:
@@ -111,10 +110,7 @@ class Client:
     """A kube/client process. It exits when its standard input is closed."""
 
     def __init__(self, t, *args):
-        try:
-            program = reference.kube_client(t.build)
-        except reference.Missing as e:
-            raise Skip(str(e))
+        program = reference.kube_client(t.build)
         self.log_path = t.dir / f'kube-client-{len(t.processes)}.log'
         with open(self.log_path, 'ab') as log:
             self.process = subprocess.Popen([program, *args, TOKEN], stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,

@@ -7,7 +7,6 @@ import json
 
 import pytest
 
-
 CTL = 'debian-etcdctl'
 OPS_PER_TXN = 100
 

@@ -15,8 +15,8 @@ import pathlib
 import subprocess
 
 import reference
-from cairn_test import HANG_S, Skip
-from diff_fuzz_test import Pair
+from cairn_test import HANG_S
+from diff_pair import Pair
 
 HERE = pathlib.Path(__file__).resolve().parent
 REQUESTS = int(os.environ.get('DIFF_REQUESTS', '10000'))
@@ -35,10 +35,7 @@ def generator(t):
 
 
 def fuzz(t, version, seed, args=(), more=()):
-    try:
-        etcd, binary = reference.programs(t.build, version)['etcd'], generator(t)
-    except reference.Missing as e:
-        raise Skip(str(e))
+    etcd, binary = reference.programs(t.build, version)['etcd'], generator(t)
     pair = Pair(t, etcd, version)
     for s in pair.theirs, pair.ours:
         s.args += ['--bcrypt-cost', '4', *args]

@@ -10,8 +10,7 @@ DIFF_SEED            seed of the first version (1)
 import os
 
 import reference
-from cairn_test import Skip
-from diff_fuzz_test import CHECKED_REQUESTS, SEED, Pair, generator, run_generator
+from diff_pair import CHECKED_REQUESTS, SEED, Pair, generator, run_generator
 
 REQUESTS = int(os.environ.get('DIFF_WATCH_REQUESTS', '34000'))
 # With this request limit, watch responses are fragmented at 65536 + 524288 bytes.
@@ -26,10 +25,7 @@ class WatchPair(Pair):
 
 
 def fuzz(t, version, seed):
-    try:
-        etcd, binary = reference.programs(t.build, version)['etcd'], generator(t)
-    except reference.Missing as e:
-        raise Skip(str(e))
+    etcd, binary = reference.programs(t.build, version)['etcd'], generator(t)
     pair = WatchPair(t, etcd, version)
     pair.fresh()
     status, text = run_generator(t, binary, pair, [

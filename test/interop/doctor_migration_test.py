@@ -7,7 +7,7 @@ import pytest
 from cairn_test import free_port, until
 from cluster import Cluster
 from conditions import doctor_entries
-from v2_test import fill
+from v2_data import fill
 
 SETTINGS = {('migration_settings_unverified', None)}  # in every report
 VERSIONS = ['3.5', '3.6', pytest.param('3.7', marks=pytest.mark.ci)]

@@ -6,19 +6,9 @@ etcdutl 3.5, 3.6 and 3.7 must restore them, and the matching etcd must serve the
 """
 import shutil
 import subprocess
-import time
 
 import reference
-from cairn_test import HANG_S, Skip
-
-
-def wait_for(store, pattern):
-    end = time.monotonic() + HANG_S
-    while time.monotonic() < end:
-        if found := sorted(store.glob(pattern)):
-            return found
-        time.sleep(0.2)
-    raise AssertionError(f'no {pattern} in {store}')
+from cairn_test import Skip, until
 
 
 def restore_and_read(t, tools, version, file, name):
@@ -46,10 +36,7 @@ def test_etcd_restores_cairn_backups(t):
     store.mkdir()
     args = ['--backup-to', f'file://{store}', '--backup-interval', '1s']
     for version in reference.VERSIONS:
-        try:
-            tools = reference.programs(t.build, version)
-        except reference.Missing as e:
-            raise Skip(str(e))
+        tools = reference.programs(t.build, version)
         shutil.rmtree(store)
         store.mkdir()
         # etcd creates the data directory, so that the backup has a storage version that this etcd accepts.
@@ -60,7 +47,7 @@ def test_etcd_restores_cairn_backups(t):
         s = t.server(name=first.name, data_dir=first.data_dir, args=args)
         s.client_port, s.peer_port = first.client_port, first.peer_port
         s.start()
-        pieces = wait_for(store, '*/image/*/*.zst')
+        pieces = until('a base backup', lambda: sorted(store.glob('*/image/*/*.zst')))
         in_base_backup = s.json('get', 'k', '--prefix')['kvs']
         for i in range(5):
             s.ctl('put', 'k1', f'new{i}')

@@ -14,11 +14,11 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / 'lib'))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent))
-import failover  # noqa: E402
-import reference  # noqa: E402
-from cairn_test import ROOT, Skip, Test  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from network import network_of  # noqa: E402
+import failover
+import reference
+from cairn_test import ROOT, Skip, Test
+from cluster import Cluster
+from network import network_of
 
 QUIET = ['--log-level=error']
 

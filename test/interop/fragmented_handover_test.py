@@ -19,7 +19,7 @@ import pytest
 
 import h2client
 import reference
-from cairn_test import HANG_S, Skip
+from cairn_test import OUTER_ENV, Skip
 
 OPS = int(os.environ.get('CHURN_OPS', '6000'))
 KILLS = int(os.environ.get('CHURN_KILLS', '4'))
@@ -68,7 +68,7 @@ def shrink_rounds(t, client, server):
     put_large_values(server)
     t.run(churn_command(t, client, server, 30, OPS // 2))  # these records land after the large values
     server.ctl('del', 'big/', '--prefix')
-    server.ctl('compaction', str(server.json('get', 'x')['header']['revision']), '--physical', f'--command-timeout={HANG_S}s')
+    server.ctl('compaction', str(server.json('get', 'x')['header']['revision']), '--physical')
     for number in range(SHRINK_KILLS):
         defrag = subprocess.Popen([str(t.bin('cairnctl')), '--endpoints', server.endpoint, 'defrag'],
                                   stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
@@ -79,7 +79,7 @@ def shrink_rounds(t, client, server):
         defrag.wait(timeout=60)
         check_file(t, client, server)
         server.start()
-    server.ctl('defrag', f'--command-timeout={HANG_S}s')
+    server.ctl('defrag')
     status = server.json('endpoint', 'status')[0]['Status']
     assert status['dbSize'] <= status['dbSizeInUse'] * 1.5 + (1 << 20), status  # 600 KB values need long free extents
     t.run(churn_command(t, client, server, 31, OPS // 10))
@@ -99,13 +99,13 @@ def hand_over(t, client, binary):
     shrink_rounds(t, client, ours)
     theirs.start()
     t.run(churn_command(t, client, theirs, 2, OPS))
-    theirs.ctl('defrag', f'--command-timeout={HANG_S}s')
+    theirs.ctl('defrag')
     t.run(churn_command(t, client, theirs, 3, OPS // 10))
     theirs.stop()
     check_file(t, client, theirs)
     ours.start()
     t.run(churn_command(t, client, ours, 4, OPS))
-    ours.ctl('defrag', f'--command-timeout={HANG_S}s')
+    ours.ctl('defrag')
     kill_rounds(t, client, ours, 20)
     theirs.start()
     t.run(churn_command(t, client, theirs, 5, 0))
@@ -113,10 +113,7 @@ def hand_over(t, client, binary):
 
 
 def hand_over_to_etcd(t, version):
-    try:
-        programs, client = reference.programs(t.build, version), reference.client(t.build)
-    except reference.Missing as e:
-        raise Skip(str(e))
+    programs, client = reference.programs(t.build, version), reference.client(t.build)
     hand_over(t, client, programs['etcd'])
 
 
@@ -126,11 +123,8 @@ def test_churn(t, version):
 
 
 def test_churn_older_cairn(t):
-    older = os.environ.get('CAIRN_OLDER')
+    older = OUTER_ENV.get('CAIRN_OLDER')
     if older is None:
         raise Skip('CAIRN_OLDER is not set')
-    try:
-        client = reference.client(t.build)
-    except reference.Missing as e:
-        raise Skip(str(e))
+    client = reference.client(t.build)
     hand_over(t, client, older)

@@ -9,34 +9,16 @@ import base64
 import hashlib
 import json
 import re
-import ssl
 
 import pytest
 
-from cairn_test import Skip
 from gateway_cases import ENDPOINT_REQUESTS, REQUESTS, STREAMS
 from http_raw import Request, normal, request
-from server_pair import etcd_programs, two_servers
+from server_pair import Tally, start_pair
 
 # All other headers are compared, in sorted order.
 IGNORED_HEADERS = {'date', 'content-length'}
 MASKED_KEYS = {'dbSize', 'dbSizeInUse', 'raftAppliedIndex', 'raftIndex', 'hash', 'token'}
-
-
-class Tally:
-    def __init__(self, suite_name):
-        self.suite_name, self.equal, self.failed, self.skipped = suite_name, 0, [], 0
-
-    def add(self, name, ours, theirs):
-        if ours == theirs:
-            self.equal += 1
-        else:
-            self.failed.append(f'{name}\n   cairn: {ours}\n   etcd:  {theirs}')
-
-    def done(self):
-        print(f'{self.suite_name}: {self.equal} equal, {len(self.failed)} different, '
-              f'{self.skipped} skipped', flush=True)
-        assert not self.failed, '\n'.join(self.failed[:20])
 
 
 def masked(value, server):
@@ -75,13 +57,6 @@ def comparable_response(a, server):
                      for k, v in a.headers if k.lower() not in IGNORED_HEADERS)
     form = 'counted' if a.header('Content-Length') or a.method == 'HEAD' else 'chunked'
     return a.status, headers, form, masked_body(a, server)
-
-
-def start_pair(t, version, *args):
-    ours, theirs = two_servers(t, etcd_programs(t, version)['etcd'], t.bin('cairn'), *args)
-    for s in (ours, theirs):
-        s.leases = set()
-    return ours, theirs
 
 
 def fill_in(text, server):

@@ -9,17 +9,14 @@ import subprocess
 
 import pytest
 
-import reference
 import client_comparison
-from cairn_test import HANG_S, Skip
+import reference
+from cairn_test import HANG_S
 from cluster import Cluster
 
 
 def command(t):
-    try:
-        return [str(reference.client(t.build)), 'checks']
-    except reference.Missing as e:
-        raise Skip(str(e))
+    return [str(reference.client(t.build)), 'checks']
 
 
 @pytest.mark.parametrize('version', ['3.5', '3.6', '3.7'])

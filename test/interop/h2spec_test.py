@@ -4,7 +4,7 @@ import pathlib
 import re
 
 import reference
-from cairn_test import ROOT, Skip
+from cairn_test import ROOT
 
 HERE = pathlib.Path(__file__).resolve().parent
 
@@ -12,10 +12,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 def h2spec(t):
     program = t.build / 'interop' / 'h2spec'
     if not program.exists():
-        try:
-            reference.go_build(HERE / 'h2spec', program, 'github.com/summerwind/h2spec/cmd/h2spec')
-        except reference.Missing as e:
-            raise Skip(str(e))
+        reference.go_build(HERE / 'h2spec', program, 'github.com/summerwind/h2spec/cmd/h2spec')
     return str(program)
 
 

@@ -16,17 +16,13 @@ import urllib.request
 import pytest
 
 import reference
-from cairn_test import Skip
 
 KEYS = int(os.environ.get('INTEROP_KEYS', '100000'))
 VERSIONS = ['3.5', '3.6', pytest.param('3.7', marks=pytest.mark.ci)]
 
 
 def tools(t, version):
-    try:
-        return reference.programs(t.build, version), reference.client(t.build)
-    except reference.Missing as e:
-        raise Skip(str(e))
+    return reference.programs(t.build, version), reference.client(t.build)
 
 
 def fill(t, client, server, keys, seed, leases=False):

@@ -1,10 +1,9 @@
 """HashKV at and after a compaction revision is equal on Cairn and etcd members of one cluster."""
-import os
 
 import pytest
 
 import reference
-from cairn_test import Skip, until
+from cairn_test import OUTER_ENV, Skip, until
 from cluster import Cluster
 from failover import make_leader
 
@@ -22,10 +21,7 @@ def write_history(c, keys):
 
 
 def check_mixed(t, version):
-    try:
-        etcd = str(reference.programs(t.build, version)['etcd'])
-    except reference.Missing as e:
-        raise Skip(str(e))
+    etcd = str(reference.programs(t.build, version)['etcd'])
     check = '--experimental-corrupt-check-time=1s' if version == '3.5' else '--corrupt-check-time=1s'
     c = Cluster(t, binary=[etcd, etcd, None], args=[check]).start()
     for keys in (['a'], ['a', 'b']):  # with one key, no live key remains at a tombstone
@@ -47,7 +43,7 @@ def test_hashkv_matches_etcd(t, version):
 
 def test_no_false_alarm_with_older_cairn(t):
     """Members compare hashes every second during an upgrade, also when the newest revision is compacted."""
-    older = os.environ.get('CAIRN_OLDER')
+    older = OUTER_ENV.get('CAIRN_OLDER')
     if older is None:
         raise Skip('CAIRN_OLDER is not set')
     c = Cluster(t, binary=[older, None, None], args=['--corrupt-check-time=1s']).start()

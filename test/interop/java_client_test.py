@@ -7,14 +7,14 @@ import subprocess
 import pytest
 
 import client_comparison
-from cairn_test import Skip
+from cairn_test import PROXY_ENV, Skip, environment
 
 HERE = pathlib.Path(__file__).resolve().parent
 INSTALL_S = 900
 
 
 def run(cmd, directory):
-    r = subprocess.run(cmd, cwd=directory, capture_output=True, text=True, timeout=INSTALL_S)
+    r = subprocess.run(cmd, cwd=directory, capture_output=True, text=True, timeout=INSTALL_S, env=environment(PROXY_ENV))
     if r.returncode != 0:
         raise Skip(f'{cmd[0]}: {(r.stdout + r.stderr).strip()[-300:]}')
 

@@ -7,16 +7,12 @@ import subprocess
 import time
 
 import reference
-from cairn_test import Skip
 
 ROUNDS = int(os.environ.get('KILL_ROUNDS', '20'))
 
 
 def test_acknowledged_writes_survive_kill_9(t):
-    try:
-        client = reference.client(t.build)
-    except reference.Missing as e:
-        raise Skip(str(e))
+    client = reference.client(t.build)
     s = t.server(args=['--snapshot-count', '3000', '--index-file-mb', '1']).start()
     last = ''
     for number in range(ROUNDS):

@@ -88,7 +88,7 @@ def differences(etcd_log, cairn_log):
     return found
 
 
-def wait_for(servers, *texts):
+def wait_until_logged(servers, *texts):
     for text in texts:
         until(f'{servers[0].binary} logs {text}', lambda: any(text in s.log() for s in servers))
 
@@ -104,7 +104,7 @@ def membership(t, binary):
     """Bootstrap, a join by snapshot, promotion, update, removal, and the shutdown of a leader."""
     c = Cluster(t, size=2, binary=binary, args=['--snapshot-count=5', '--snapshot-catchup-entries=1']).start()
     old = list(c.members)
-    wait_for(old, *BOOTSTRAP)
+    wait_until_logged(old, *BOOTSTRAP)
     new = Member(c, 'm3', binary=binary)
     retry(c, 'member', 'add', new.name, '--learner', f'--peer-urls={new.peer_url}', members=old)
     added = next(m for m in c.json('member', 'list')['members'] if m['peerURLs'] == [new.peer_url])
@@ -116,7 +116,7 @@ def membership(t, binary):
     c.ctl('snapshot', 'save', str(t.dir / 'snapshot.db'), members=old[:1])
     c.members.append(new)
     new.initial = ('existing', c.initial_cluster())
-    wait_for([new.start()], 'ready to serve client requests')
+    wait_until_logged([new.start()], 'ready to serve client requests')
     retry(c, 'member', 'promote', new_id, members=old)
     retry(c, 'member', 'update', new_id, f'--peer-urls={new.peer_url}', members=old)
     retry(c, 'member', 'remove', new_id, members=old)
@@ -127,7 +127,7 @@ def membership(t, binary):
     until('an add without a quorum is rejected', lambda: 'unhealthy cluster' in c.ctl(
         'member', 'add', 'm4', '--peer-urls=http://127.0.0.1:1', ctl='etcdctl', members=old, ok=False)[1])
     old[0].kill()
-    wait_for(c.members, *MEMBERSHIP)
+    wait_until_logged(c.members, *MEMBERSHIP)
     return c.members
 
 
@@ -138,7 +138,7 @@ def mismatched_clusters(t, binary):
     for m in c.members:
         m.start()
     for m in c.members:
-        wait_for([m], *CLUSTER_MISMATCH)
+        wait_until_logged([m], *CLUSTER_MISMATCH)
     return c.members
 
 
@@ -149,7 +149,7 @@ def mismatched_members(t, binary):
     stopped.kill()
     moved.kill()
     moved.args = [f'--listen-peer-urls={stopped.peer_url}']
-    wait_for([moved.start()], MEMBER_MISMATCH)
+    wait_until_logged([moved.start()], MEMBER_MISMATCH)
     return c.members
 
 
@@ -158,7 +158,7 @@ def corrupt_files(t, binary):
     s = t.server(binary=binary, args=['--warning-apply-duration=1ns', '--warning-unary-request-duration=1ns']).start()
     s.ctl('put', 'a', 'first value')
     s.ctl('put', 'b', 'second value')
-    wait_for([s], 'apply request took too long', 'request stats')
+    wait_until_logged([s], 'apply request took too long', 'request stats')
     s.stop()
     (wal,), db = s.data_dir.glob('member/wal/*.wal'), s.data_dir / 'member/snap/db'
     with open(wal, 'r+b') as f:

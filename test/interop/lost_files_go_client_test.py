@@ -8,7 +8,7 @@ import pytest
 
 from cairn_test import until
 from cluster import Cluster
-from lost_files_test import LOST
+from process_faults import LOST
 
 
 @pytest.mark.ci

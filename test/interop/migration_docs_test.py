@@ -9,7 +9,7 @@ import threading
 import pytest
 
 import reference
-from cairn_test import ROOT, Skip
+from cairn_test import ROOT
 from operations import CLUSTER, MEMBERS, OWN, Run, both_setups, covers
 
 MIGRATE = 'how-to/migrate-from-etcd.md'
@@ -32,10 +32,7 @@ WantedBy=multi-user.target
 
 
 def etcd_binary(t, version):
-    try:
-        return reference.programs(t.build, version)['etcd'].resolve()
-    except reference.Missing as e:
-        raise Skip(str(e))
+    return reference.programs(t.build, version)['etcd'].resolve()
 
 
 def install_etcd(r, version):

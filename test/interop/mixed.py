@@ -13,25 +13,14 @@ import signal
 import socket
 import ssl
 import subprocess
-import time
 import urllib.request
 
 import reference
-from cairn_test import HANG_S, Skip
+from cairn_test import HANG_S, until
 from cluster import Cluster, Member
 
 # Small values, so that a member needs a snapshot after a short downtime.
 SNAPSHOT_COUNT, CATCH_UP = 50, 10
-
-
-def wait_for(description, cond, seconds=HANG_S):
-    end = time.monotonic() + seconds
-    while True:
-        got = cond()
-        if got:
-            return got
-        assert time.monotonic() < end, f'timed out waiting for: {description}'
-        time.sleep(0.05)
 
 
 # Ports are below the kernel's ephemeral range, so that no connection takes the port of a stopped member.
@@ -110,11 +99,8 @@ class MixedCluster(Cluster):
     """
 
     def __init__(self, t, version, kinds, is_tls=False, how='dir', args=(), snapshots=False):
-        try:
-            self.programs = reference.programs(t.build, version)
-            self.client = reference.client(t.build)
-        except reference.Missing as e:
-            raise Skip(str(e))
+        self.programs = reference.programs(t.build, version)
+        self.client = reference.client(t.build)
         self.version, self.snapshots = version, snapshots
         super().__init__(t, 0, is_tls=is_tls, args=args)
         self.how = how
@@ -178,7 +164,7 @@ class MixedCluster(Cluster):
             assert rc == 0 or any(x in err for x in ('unhealthy cluster', 'deadline', 'timed out')), (args, err)
             seen.append(err)
             return rc == 0
-        got = wait_for(args, tried)
+        got = until(args, tried)
         assert got is True, (args, got)
 
     def listed(self, via=None):
@@ -202,7 +188,7 @@ class MixedCluster(Cluster):
                 return now
             self.ctl('move-leader', f'{self.id(wanted[0]):x}', members=self.running(), ok=False)
             return None
-        return wait_for(f'leader {kind_or_member}', has_moved)
+        return until(f'leader {kind_or_member}', has_moved)
 
     def put(self, m, key, value):
         self.ctl('put', key, value, members=[m])
@@ -218,7 +204,7 @@ class MixedCluster(Cluster):
             return self.status([m])[at]['raftAppliedIndex']
         end = index() + count
         storm = self.storm(clients=20, members=[m])
-        wait_for(f'{count} entries', lambda: index() > end)
+        until(f'{count} entries', lambda: index() > end)
         storm.end()
 
     def assert_rejected(self, via, text, *args, **options):
@@ -230,7 +216,7 @@ class MixedCluster(Cluster):
             out, err, rc = self.ctl(*args, members=[via], ok=False, **options)
             assert rc != 0, (args, out)
             return text in err or ('deadline' not in err and 'timed out' not in err and err)
-        got = wait_for(args, tried)
+        got = until(args, tried)
         assert got is True, (args, text, got)
 
     def tool(self, m, *args):
@@ -246,7 +232,7 @@ class MixedCluster(Cluster):
         def is_caught_up():
             s = self.status(self.running())
             return len(s) == len(self.running()) and len({x['raftAppliedIndex'] for x in s.values()}) == 1
-        wait_for('all members reach the same index', is_caught_up)
+        until('all members reach the same index', is_caught_up)
 
     def assert_consistent(self):
         """Asserts that HashKV and the member list are equal on all running members."""
@@ -263,7 +249,7 @@ class MixedCluster(Cluster):
         for m in stopped:
             m.process.send_signal(signal.SIGTERM)
             if m in stopped[-2:]:
-                wait_for('end', lambda: not any(x.is_running() for x in stopped[:stopped.index(m) + 1]))
+                until('end', lambda: not any(x.is_running() for x in stopped[:stopped.index(m) + 1]))
         found = {m.name: self.decode(m) for m in stopped}
         first = next(iter(found.values()))
         for name, lines in found.items():
@@ -279,7 +265,7 @@ class MixedCluster(Cluster):
             return {m.page('/members', is_peer=True) for m in self.running()}
         if self.certs:
             return  # the client certificate would work here, but the check would add no coverage
-        wait_for('all peer ports return the same member list', lambda: len(pages()) == 1)
+        until('all peer ports return the same member list', lambda: len(pages()) == 1)
 
 
 class WriteLoad:

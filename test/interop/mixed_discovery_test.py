@@ -7,17 +7,14 @@ and authentication. Members' log messages and exit codes are also compared.
 import time
 
 import reference
-from cairn_test import HANG_S, Skip, free_port
+from cairn_test import HANG_S, free_port
 from cluster import Cluster
-from discovery_v3 import FAILED, REGISTRY, member, rows, start_together, discovery_log
+from discovery_v3 import FAILED, REGISTRY, discovery_log, member, rows, start_together
 
 
 def programs(t):
     """Cairn runs under the name etcd, because only then are its messages etcd's."""
-    try:
-        return {'etcd': str(reference.programs(t.build, '3.7')['etcd']), 'cairn': str(t.bin('etcd'))}
-    except reference.Missing as e:
-        raise Skip(str(e))
+    return {'etcd': str(reference.programs(t.build, '3.7')['etcd']), 'cairn': str(t.bin('etcd'))}
 
 
 def discovery_cluster(t, binary, tokens):

@@ -4,14 +4,13 @@
 A row is a function that takes a running cluster and leaves all members running and consistent. Its docstring is
 printed with its result. `report` adds an informational line to that output.
 """
-import json
 import os
 import re
 import time
 
-import peer_test
-from cairn_test import Skip
-from mixed import MixedMember, under_load, wait_for
+import peer_requests
+from cairn_test import Skip, until
+from mixed import MixedMember, under_load
 
 STORM_S = float(os.environ.get('MIXED_STORM_S', '3'))
 
@@ -82,7 +81,7 @@ def leases(c, m):
     run('put', f'/kept/{m.name}', 'v', f'--lease={kept}')
     short = run('lease', 'grant', '2').split()[1]
     run('put', f'/leased/{m.name}', 'v', f'--lease={short}')
-    wait_for('expiry', lambda: run('get', f'/leased/{m.name}') == '')
+    until('expiry', lambda: run('get', f'/leased/{m.name}') == '')
 
 
 def row_3_operations(c):
@@ -122,7 +121,7 @@ def row_4_reads(c):
         lead.pause()
         try:
             started = time.monotonic()
-            wait_for('a write without the leader', lambda: c.ctl(
+            until('a write without the leader', lambda: c.ctl(
                 '--command-timeout=2s', 'put', '/read', kind + 'paused', members=others[:1], ok=False)[2] == 0)
             report(f'written {time.monotonic() - started:.1f} s after {kind} leader was stopped')
             for r in others:
@@ -130,7 +129,7 @@ def row_4_reads(c):
             time.sleep(max(0.0, 3 - (time.monotonic() - started)))
         finally:
             lead.resume()
-        assert wait_for('a read of the old leader', lambda: c.ctl(
+        assert until('a read of the old leader', lambda: c.ctl(
             '--command-timeout=2s', 'get', '/read', '--print-value-only', members=[lead],
             ok=False)[0].strip()) == kind + 'paused'
         c.wait()
@@ -165,7 +164,7 @@ def row_6_kill(c):
             lead.kill()
             started = time.monotonic()
             rest = [m for m in c.members if m is not lead]
-            wait_for('a new leader', lambda: c.ctl('--command-timeout=1s', 'put', '/led', kind, members=rest,
+            until('a new leader', lambda: c.ctl('--command-timeout=1s', 'put', '/led', kind, members=rest,
                                                    ok=False)[2] == 0)
             report(f'written {time.monotonic() - started:.1f} s after {kind} leader was killed')
             lead.start()
@@ -233,7 +232,7 @@ def check_member_lifecycle(c, lead, via, is_cairn):
     c.members.append(m)
     number = f'{c.id(m):x}'
     m.start()
-    wait_for('promotion', lambda: c.ctl('member', 'promote', number, members=[via], ok=False)[2] == 0)
+    until('promotion', lambda: c.ctl('member', 'promote', number, members=[via], ok=False)[2] == 0)
     c.wait()
     c.ctl('member', 'update', number, f'--peer-urls={m.peer_url},http://127.0.0.1:9', members=[via])
     c.ctl('member', 'update', number, f'--peer-urls={m.peer_url}', members=[via])
@@ -305,7 +304,7 @@ def row_14_no_space(c):
         if out[2] != 0:
             break
     assert 'database space exceeded' in out[1], out
-    wait_for('alarm', lambda: 'NOSPACE' in c.ctl('alarm', 'list')[0])
+    until('alarm', lambda: 'NOSPACE' in c.ctl('alarm', 'list')[0])
     for m in before:
         err = c.ctl('put', 'k', 'v', members=[m], ok=False)[1]
         assert 'database space exceeded' in err, (m.name, err)
@@ -330,7 +329,7 @@ def row_14_alarm_clears_automatically(c):
             m.stop()
             m.start()
             # not c.wait(): a member near its quota reports that it is unhealthy
-            wait_for('a linearizable read', lambda m=m: c.ctl('get', 'k', members=[m], ok=False)[2] == 0)
+            until('a linearizable read', lambda m=m: c.ctl('get', 'k', members=[m], ok=False)[2] == 0)
 
     restart_with_quota(80 << 20)
     cairn, big = c.of('cairn')[0], 'x' * 1000000
@@ -347,7 +346,7 @@ def row_14_alarm_clears_automatically(c):
     assert c.ctl('alarm', 'list')[0] == ''  # no alarm yet: writes that do not grow the data are still accepted
     restart_with_quota(64 << 20)  # Cairn rejects growth early, so writes alone do not reach its quota
     until_refused(lambda i: '/big/00', 1)
-    wait_for('alarm', lambda: 'NOSPACE' in c.ctl('alarm', 'list')[0])
+    until('alarm', lambda: 'NOSPACE' in c.ctl('alarm', 'list')[0])
     for m in c.members:
         err = c.ctl('put', 'k', 'v', members=[m], ok=False)[1]
         assert 'database space exceeded' in err, (m.name, err)
@@ -355,7 +354,7 @@ def row_14_alarm_clears_automatically(c):
     c.applied()
     c.ctl('compact', '--physical', str(c.json('get', 'k')['header']['revision']))
     for m in c.members:
-        wait_for('no alarm', lambda m=m: c.ctl('alarm', 'list', members=[m])[0] == '')
+        until('no alarm', lambda m=m: c.ctl('alarm', 'list', members=[m])[0] == '')
     for m in c.members:
         c.put(m, 'k', m.name)
     c.assert_consistent()
@@ -368,4 +367,4 @@ def row_16_rejections(c):
     e, ours = c.of('etcd')[0], c.of('cairn')[0]
     c.lead(c.of('etcd')[1])  # a leader responds differently to lease requests
     cluster = c.json('member', 'list')['header']['cluster_id']
-    peer_test.compare_rejections(cluster, [(e.peer_port, c.id(e)), (ours.peer_port, c.id(ours))])
+    peer_requests.compare_rejections(cluster, [(e.peer_port, c.id(e)), (ours.peer_port, c.id(ours))])

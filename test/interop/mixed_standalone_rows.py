@@ -7,9 +7,9 @@ import subprocess
 import time
 
 import reference
-from cairn_test import HANG_S, Skip
+from cairn_test import HANG_S, Skip, until
 from login import login
-from mixed import MixedCluster, MixedMember, ports, under_load, wait_for
+from mixed import MixedCluster, MixedMember, ports, under_load
 from mixed_shared_rows import catch_up_by_snapshot, operations, report
 
 NEXT = {'3.5': '3.6', '3.6': '3.7'}
@@ -20,7 +20,7 @@ def versions(c, field='etcdcluster'):
 
 
 def wait_cluster(c, version):
-    wait_for(f'cluster {version}.0', lambda: set(versions(c).values()) == {version + '.0'})
+    until(f'cluster {version}.0', lambda: set(versions(c).values()) == {version + '.0'})
 
 
 def assert_start_fails(m, text):
@@ -84,7 +84,7 @@ def row_12_versions(t, version):
         m.start()
         c.wait()
         assert versions(c, 'etcdserver')[m.name].startswith(older), versions(c, 'etcdserver')
-    wait_for('end of the downgrade', lambda: not is_downgrading(c))
+    until('end of the downgrade', lambda: not is_downgrading(c))
     operations(c, c.members[0])
     c.finish()
 
@@ -117,7 +117,7 @@ def row_12_invoked_as_etcd(t, version):
     for downgraded_count in 0, 1, 2, 3:
         c.ctl('downgrade', 'enable', version)
         wait_cluster(c, version)
-        wait_for('storage', lambda: set(versions(c, 'storage').values()) == {version + '.0'})
+        until('storage', lambda: set(versions(c, 'storage').values()) == {version + '.0'})
         assert all(v.startswith(later) for v in versions(c, 'etcdserver').values()), versions(c, 'etcdserver')
         for m in c.members[:downgraded_count]:
             restart_with_binary(c, m, theirs, version)
@@ -127,7 +127,7 @@ def row_12_invoked_as_etcd(t, version):
             assert is_downgrading(c) and set(versions(c).values()) == {version + '.0'}, versions(c)
         if downgraded_count < 3:
             c.ctl('downgrade', 'cancel')
-        wait_for('end of the downgrade', lambda: not is_downgrading(c))
+        until('end of the downgrade', lambda: not is_downgrading(c))
         if downgraded_count in (1, 3):
             assert set(versions(c).values()) == {version + '.0'}, versions(c)
             for m in c.members[:downgraded_count]:
@@ -278,11 +278,11 @@ def corruption(t, version, victim):
         assert 'found data inconsistency with peers' in corrupted.new_log(), corrupted.new_log()[-2000:]
         corrupted.args = []
         corrupted.start()
-    alarm = wait_for('alarm', lambda: c.ctl('alarm', 'list', members=[lead], ok=False)[0])
+    alarm = until('alarm', lambda: c.ctl('alarm', 'list', members=[lead], ok=False)[0])
     # etcd 3.5 reports member ID 0.
     assert alarm in [f'memberID:{x} alarm:CORRUPT\n' for x in [number, *([0] if version == '3.5' else [])]], alarm
     for m in corrupted, lead:
-        wait_for('refusal', lambda m=m: 'corrupt cluster' in c.ctl('put', 'a', 'b', members=[m], ok=False)[1])
+        until('refusal', lambda m=m: 'corrupt cluster' in c.ctl('put', 'a', 'b', members=[m], ok=False)[1])
 
 
 def row_17_corruption_of_cairn(t, version):
@@ -351,7 +351,7 @@ class Namespaces:
                 self.ip('-n', n, 'link', 'set', 'lo', 'up')
         except subprocess.CalledProcessError as e:
             self.close()
-            raise Skip(f'no network namespaces: {e.stderr.strip()}')
+            raise Skip(f'no network namespaces: {e.stderr.strip()}') from e
 
     def ip(self, *args, check=True):
         subprocess.run(['ip', *args], check=check, capture_output=True, text=True, timeout=HANG_S)

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 import client_comparison
-from cairn_test import Skip
+from cairn_test import PROXY_ENV, Skip, environment
 
 HERE = pathlib.Path(__file__).resolve().parent
 INSTALL_S = 300
@@ -24,7 +24,7 @@ def command(t):
         shutil.copy(f, directory)
     if not (directory / 'node_modules' / 'etcd3').exists():
         r = subprocess.run(['npm', 'install', '--no-package-lock', '--ignore-scripts'], cwd=directory,
-                           capture_output=True, text=True, timeout=INSTALL_S)
+                           capture_output=True, text=True, timeout=INSTALL_S, env=environment(PROXY_ENV))
         if r.returncode != 0:
             raise Skip(f'npm install: {r.stderr.strip()[-300:]}')
     return ['node', str(directory / 'checks.js')]

@@ -16,7 +16,7 @@ import re
 import socket
 import time
 
-from cairn_test import HANG_S, until
+from cairn_test import HANG_S, b64, until
 from cluster import Cluster, Member
 
 RELEASES = ['3.4', '3.5.0', '3.5.4', '3.5.9', '3.5.16', '3.6.0']  # '3.4' is Debian 12's 3.4.23
@@ -29,10 +29,6 @@ MAX_MEMBERS = 4
 REQUEST_S = 3  # a request that was sent to a failed leader is retried after this time
 # The errors of a repeated request whose first attempt took effect.
 ALREADY_DONE = re.compile('already exist|member not found|lease not found|can only promote a learner|has been compacted')
-
-
-def b64(text):
-    return base64.b64encode(text.encode()).decode()
 
 
 ALL_KEYS = {'key': b64('\0'), 'range_end': b64('\0')}

@@ -2,11 +2,10 @@
 """Cairn takes over running clusters of old etcd releases, whose databases hold stale copies of Raft's state."""
 import concurrent.futures
 import json
-import os
 
 import pytest
 
-from cairn_test import Skip, free_port, until
+from cairn_test import OUTER_ENV, Skip, free_port, until
 from cluster import Cluster, Member
 from grpc_client import Client
 from lost_quorum import files_of, recover
@@ -121,12 +120,12 @@ def findings(c, members):
 @pytest.mark.parametrize('misread', [1, 2])
 def test_member_list_that_0_2_0_has_misread_is_detected_and_repaired(t, misread):
     """Follows "Repair different member lists". 0.2.0 has saved its list in a Raft snapshot, so an upgrade keeps it."""
-    if 'CAIRN_OLDER' not in os.environ:
+    if 'CAIRN_OLDER' not in OUTER_ENV:
         raise Skip('CAIRN_OLDER is not set')
     c = grown_cluster(t)
     m1, m2, m3 = c.members
     ids = {m: member_id(c, m) for m in c.members}
-    for binary in (os.environ['CAIRN_OLDER'], None):
+    for binary in (OUTER_ENV['CAIRN_OLDER'], None):
         for m in c.members[:misread]:
             m.args = ['--snapshot-count=5']
             replace(t, m, binary)

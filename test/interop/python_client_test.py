@@ -10,7 +10,7 @@ import sys
 import pytest
 
 import client_comparison
-from cairn_test import Skip
+from cairn_test import PROXY_ENV, Skip, environment
 
 HERE = pathlib.Path(__file__).resolve().parent
 LIB = HERE.parent / 'lib'
@@ -18,7 +18,7 @@ INSTALL_S = 300
 
 
 def run(cmd):
-    r = subprocess.run(cmd, capture_output=True, text=True, timeout=INSTALL_S)
+    r = subprocess.run(cmd, capture_output=True, text=True, timeout=INSTALL_S, env=environment(PROXY_ENV))
     if r.returncode != 0:
         raise Skip(f'{" ".join(cmd[1:4])}: {(r.stderr + r.stdout).strip()[-300:]}')
 

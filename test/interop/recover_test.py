@@ -3,10 +3,9 @@
 
 The same etcd version must be able to restore the recovered snapshot file.
 """
-import os
 
 import reference
-from cairn_test import Skip
+from cairn_test import OUTER_ENV, Skip
 from cluster import Cluster
 from lost_quorum import lose, recover, restore
 
@@ -24,14 +23,11 @@ def check_recovery(t, etcd, program):
 
 def test_recovers_etcd_data_directory(t):
     for version in reference.VERSIONS:
-        try:
-            tools = reference.programs(t.build, version)
-        except reference.Missing as e:
-            raise Skip(str(e))
+        tools = reference.programs(t.build, version)
         check_recovery(t.part(version), tools['etcd'], tools['etcdutl'])
 
 
 def test_recovers_older_cairn_data_directory(t):
-    if 'CAIRN_OLDER' not in os.environ:
+    if 'CAIRN_OLDER' not in OUTER_ENV:
         raise Skip('CAIRN_OLDER is not set')
-    check_recovery(t, os.environ['CAIRN_OLDER'], 'cairnutl')
+    check_recovery(t, OUTER_ENV['CAIRN_OLDER'], 'cairnutl')

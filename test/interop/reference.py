@@ -14,6 +14,9 @@ import sys
 import unittest
 
 HERE = pathlib.Path(__file__).resolve().parent
+sys.path.insert(0, str(HERE.parent / 'lib'))
+from cairn_test import OUTER_ENV, PROXY_ENV, environment
+
 VERSIONS = ['3.5', '3.6', '3.7']  # the newest patch release of each
 OLD_RELEASES = ['3.5.0', '3.5.4', '3.5.9', '3.5.16', '3.6.0']  # these have bugs that leave traces in a data directory
 PROGRAMS = {'etcd': 'server', 'etcdctl': 'etcdctl', 'etcdutl': 'etcdutl'}
@@ -28,7 +31,7 @@ def go_build(directory, out, package):
         raise Missing('Go is not installed')
     partial = out.with_name(f'{out.name}.{os.getpid()}')  # a parallel test must not run an incomplete program
     r = subprocess.run(['go', 'build', '-buildvcs=false', '-o', str(partial), package], cwd=directory,
-                       capture_output=True, text=True, timeout=1500)
+                       capture_output=True, text=True, timeout=1500, env=environment(PROXY_ENV))
     if r.returncode != 0:
         raise Missing(f'go build {package} in {directory.name}: {r.stderr.strip()[-300:]}')
     partial.replace(out)
@@ -40,7 +43,7 @@ def programs(build, version):
     The OLD_RELEASES have no etcdctl.
     """
     names = [name for name in PROGRAMS if name != 'etcdctl' or version not in OLD_RELEASES]
-    reference_dir = os.environ.get('CAIRN_REFERENCE')
+    reference_dir = OUTER_ENV.get('CAIRN_REFERENCE')
     bin_dir = (pathlib.Path(reference_dir) if reference_dir else build / 'interop') / f'etcd-{version}' / 'bin'
     bin_dir.mkdir(parents=True, exist_ok=True)
     for name in names:

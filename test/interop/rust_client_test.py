@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 import client_comparison
-from cairn_test import Skip
+from cairn_test import PROXY_ENV, Skip, environment
 
 HERE = pathlib.Path(__file__).resolve().parent
 BUILD_S = 1200
@@ -21,7 +21,7 @@ def command(t):
     (directory / 'src').mkdir(parents=True, exist_ok=True)
     shutil.copy(HERE / 'rust' / 'Cargo.toml', directory)
     shutil.copy2(HERE / 'rust' / 'src' / 'main.rs', directory / 'src')
-    r = subprocess.run(['cargo', 'build', '-q'], cwd=directory, capture_output=True, text=True, timeout=BUILD_S)
+    r = subprocess.run(['cargo', 'build', '-q'], cwd=directory, capture_output=True, text=True, timeout=BUILD_S, env=environment(PROXY_ENV))
     if r.returncode != 0:
         raise Skip(f'cargo build: {r.stderr.strip()[-300:]}')
     return [str(directory / 'target' / 'debug' / 'cairn-interop-rust')]

@@ -6,7 +6,6 @@ conda-forge if micromamba is available.
 """
 import http.client
 import json
-import os
 import pathlib
 import re
 import shutil
@@ -15,14 +14,14 @@ import sys
 import time
 
 import conda
-from cairn_test import HANG_S, ROOT, Skip, free_port, until
+from cairn_test import HANG_S, PROXY_ENV, ROOT, Skip, environment, free_port, until
 
 HERE = pathlib.Path(__file__).resolve().parent
 INSTALL_S = 600
 
 
 def run(cmd):
-    r = subprocess.run(cmd, capture_output=True, text=True, timeout=INSTALL_S)
+    r = subprocess.run(cmd, capture_output=True, text=True, timeout=INSTALL_S, env=environment(PROXY_ENV))
     if r.returncode != 0:
         raise Skip(f'{" ".join(cmd[1:4])}: {(r.stderr + r.stdout).strip()[-300:]}')
 
@@ -73,7 +72,7 @@ class RealStore(Store):
 
     def serve(self, command, **env):
         with open(self.t.dir / 's3.log', 'wb') as log:
-            self.t.processes.append(subprocess.Popen(command, stdout=log, stderr=log, cwd=self.t.dir, env={**os.environ, **env}))
+            self.t.processes.append(subprocess.Popen(command, stdout=log, stderr=log, cwd=self.t.dir, env=environment(env)))
 
     def wait_ready(self):
         # SeaweedFS accepts one object, and then blocks for 15 s while it creates volumes.

@@ -8,16 +8,13 @@ import shutil
 import time
 
 import reference
-from cairn_test import HANG_S, Skip
+from cairn_test import HANG_S
 
 
 def etcd_programs(t, version):
     if version == '3.4':
         return {'etcd': t.bin('debian-etcd'), 'etcdctl': t.bin('debian-etcdctl')}
-    try:
-        return reference.programs(t.build, version)
-    except reference.Missing as e:
-        raise Skip(str(e))
+    return reference.programs(t.build, version)
 
 
 def two_servers(t, etcd, second, *args):
@@ -37,3 +34,26 @@ def two_servers(t, etcd, second, *args):
         s.log_path = t.dir / f'{name}.log'
         servers.append(s.start())
     return servers
+
+
+class Tally:
+    def __init__(self, suite_name):
+        self.suite_name, self.equal, self.failed, self.skipped = suite_name, 0, [], 0
+
+    def add(self, name, ours, theirs):
+        if ours == theirs:
+            self.equal += 1
+        else:
+            self.failed.append(f'{name}\n   cairn: {ours}\n   etcd:  {theirs}')
+
+    def done(self):
+        print(f'{self.suite_name}: {self.equal} equal, {len(self.failed)} different, '
+              f'{self.skipped} skipped', flush=True)
+        assert not self.failed, '\n'.join(self.failed[:20])
+
+
+def start_pair(t, version, *args):
+    ours, theirs = two_servers(t, etcd_programs(t, version)['etcd'], t.bin('cairn'), *args)
+    for s in (ours, theirs):
+        s.leases = set()
+    return ours, theirs

@@ -31,7 +31,6 @@ A line is split into words as in a shell. The program (etcdctl) and --endpoints 
 import codecs
 import concurrent.futures
 import json
-import os
 import pathlib
 import re
 import shlex
@@ -40,9 +39,9 @@ import subprocess
 import threading
 import time
 
+from cairn_test import HANG_S, environment
+
 HERE = pathlib.Path(__file__).resolve().parent
-# Timeout that detects hangs. No listed command takes more than a few seconds.
-HANG_S = 60
 # A long-running command counts as finished when its output has stopped for QUIET_S, and as started after BEGIN_S.
 QUIET_S = 1.0
 BEGIN_S = 2.0
@@ -85,8 +84,7 @@ class Side:
         self.dir = str(directory)
         self.peer_port = str(server.peer_port)
         self.kept = {}
-        self.env = {k: v for k, v in os.environ.items() if not k.startswith(('ETCD_', 'ETCDCTL_'))}
-        self.env.update(dict(env))
+        self.env = environment(dict(env))
 
     def fill_in(self, text):
         text = text.replace('{dir}', self.dir).replace('{ep}', self.endpoint)

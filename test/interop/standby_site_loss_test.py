@@ -10,7 +10,7 @@ import types
 from cairn_test import until
 from cluster import Cluster
 from control_plane import NS, ApiServer, Informers, config_map
-from kube_restore_test import OBJECTS, Writer, assert_caches_match_store
+from kube_objects import OBJECTS, Writer, assert_caches_match_store
 from requests_raw import Caller
 from standby import Relay
 

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Checks the expectations of test/e2e/system_roots_test.py against etcd's own etcdctl."""
-from system_roots_test import VARIABLE_CASES, Site
+from system_roots import VARIABLE_CASES, Site
 
 
 def test_variables(t):

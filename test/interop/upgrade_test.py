@@ -3,13 +3,11 @@
 No acknowledged write may be lost, and all members must have equal hashes at each step. CAIRN_OLDER is the path of
 the older binary.
 """
-import os
 import pathlib
 import threading
 
-
-from backup_encrypt_test import key_pair
-from cairn_test import HANG_S, Skip, until
+from backups import key_pair
+from cairn_test import HANG_S, OUTER_ENV, Skip, until
 from cluster import Cluster
 
 
@@ -50,7 +48,7 @@ def rolling_restart(c, binary):
 
 
 def check_upgrade_and_rollback(t, is_tls):
-    older = os.environ.get('CAIRN_OLDER')
+    older = OUTER_ENV.get('CAIRN_OLDER')
     if older is None:
         raise Skip('CAIRN_OLDER is not set')
     c = Cluster(t, is_tls=is_tls, binary=older).start()
@@ -71,7 +69,7 @@ def test_upgrade_and_rollback_over_tls(t):
 
 def test_both_versions_share_a_repository(t):
     """Both versions upload to one repository alternately, and each can restore it, with and without encryption."""
-    older = os.environ.get('CAIRN_OLDER')
+    older = OUTER_ENV.get('CAIRN_OLDER')
     if older is None:
         raise Skip('CAIRN_OLDER is not set')
     programs = [pathlib.Path(older), t.bin('cairn')]
@@ -94,7 +92,7 @@ def test_both_versions_share_a_repository(t):
 
 def test_status_prefers_a_newer_member(t):
     """Version 0.2.0 reports only on itself. Its answer must not hide a problem that newer members report."""
-    older = os.environ.get('CAIRN_OLDER')
+    older = OUTER_ENV.get('CAIRN_OLDER')
     if older is None:
         raise Skip('CAIRN_OLDER is not set')
     (t.dir / 'repository').mkdir()

@@ -1,33 +1,18 @@
 """Checks that Cairn rejects etcd v2 API data, in a data directory or in a cluster, without destroying it."""
 import hashlib
-import json
 import urllib.request
 
 import reference
-from cairn_test import HANG_S, Skip, until
+from cairn_test import HANG_S, until
 from cluster import Cluster, Member
+from v2_data import KEYS, fill, v2
 
 REFUSAL = 'detected disallowed custom content in v2store'
 SKIP_CHECK = '--v2-deprecation=write-only-skip-check'
-KEYS = 20
 
 
 def etcd_3_5(t):
-    try:
-        return str(reference.programs(t.build, '3.5')['etcd'])
-    except reference.Missing as e:
-        raise Skip(str(e))
-
-
-def v2(server, method, path, body=None):
-    request = urllib.request.Request(f'{server.url}/v2/keys/{path}', data=body, method=method)
-    with urllib.request.urlopen(request, timeout=HANG_S) as r:
-        return json.loads(r.read())
-
-
-def fill(server):
-    for i in range(KEYS):
-        v2(server, 'PUT', f'dir/k{i}', b'value=v')
+    return str(reference.programs(t.build, '3.5')['etcd'])
 
 
 def put_v3(server, count):

@@ -8,9 +8,9 @@ import json
 
 import pytest
 
-from gateway_comparison_test import Tally, start_pair
 from http_raw import post
 from login import login
+from server_pair import Tally, start_pair
 from websocket_client import INVALID_FRAMES, Socket, handshake
 
 FOO = {'key': 'Zm9v'}

@@ -53,3 +53,15 @@ def without_checksums(data):
     for meta in (0, PAGE):
         out[meta + 80:meta + 160] = bytes(80)
     return bytes(out)
+
+
+def db(m):
+    return m.data_dir / 'member/snap/db'
+
+
+def forge(path, text):
+    """Changes the text without changing any CRC32C over it, by adding the generator polynomial."""
+    data = path.read_bytes()
+    forged = bytes(a ^ b for a, b in zip(text, b'\xf1\x76\xec\x05\x01'.ljust(len(text), b'\0')))
+    assert text in data
+    path.write_bytes(data.replace(text, forged))

@@ -6,9 +6,8 @@ import json
 import os
 import shutil
 import subprocess
-import time
 
-from cairn_test import HANG_S, Skip
+from cairn_test import Skip, environment, until
 
 KEYS = {'Enter': 13, 'Escape': 27, 'ArrowDown': 40, 'ArrowUp': 38, 'ArrowLeft': 37, 'Tab': 9}
 
@@ -43,7 +42,7 @@ class Browser:
         with open(t.dir / 'browser.log', 'ab') as log:
             self.process = subprocess.Popen(['bash', '-c', f'exec "$@" 3<&{command_out} 4>&{answer_in}', 'bash', *args],
                                             pass_fds=(command_out, answer_in), stdout=log, stderr=log,
-                                            env={**os.environ, 'HOME': str(t.dir)})
+                                            env=environment({'HOME': str(t.dir)}))
         t.processes.append(self.process)
         os.close(command_out)
         os.close(answer_in)
@@ -104,13 +103,8 @@ class Browser:
 
     def wait(self, script):
         """Polls until the expression is truthy or a DOM node. Returns its value (True for a node)."""
-        end = time.monotonic() + HANG_S
-        while time.monotonic() < end:
-            value = self.run(f'(() => {{ try {{ const x = {script}; return x instanceof Node || x }} catch {{ return null }} }})()')
-            if value:
-                return value
-            time.sleep(0.05)
-        raise AssertionError(f'never: {script}\n{self.text()}\n{self.console_errors}')
+        code = f'(() => {{ try {{ const x = {script}; return x instanceof Node || x }} catch {{ return null }} }})()'
+        return until(script, lambda: self.run(code), details=lambda: f'{self.text()}\n{self.console_errors}')
 
     def wait_text(self, text, selector='body'):
         """Waits until the element with the selector `selector` contains the text."""

@@ -3,10 +3,12 @@
 test/conftest.py provides a Test as the pytest fixture `t`. Processes that a test starts are killed by PID, and no
 others are touched. Timeouts such as HANG_S only detect hangs; they never assert speed.
 """
+import base64
 import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import signal
 import socket
@@ -22,8 +24,21 @@ HANG_S = 60
 # The packages that may contain a program. Debian 13 moved promtool into its own.
 DEBIAN_PACKAGES = {'etcd': ['etcd-server'], 'etcdctl': ['etcd-client'], 'prometheus': ['prometheus'],
                    'promtool': ['prometheus', 'promtool']}
-# Child processes inherit this, so that cairnctl never reads the developer's configuration file or the machine's.
+# Commands that succeed although a member does not respond. They wait for it until their timeout.
+SURVEY_COMMANDS = {'doctor', 'move-leader', 'pki', 'status', 'top', 'upgrade'}
+
+# The developer's settings must not reach the programs under test, so they are removed from this process, once for all
+# children. The harness's own variables are among them, because the server warns about unknown ones.
+OUTER_ENV = {name: os.environ.pop(name) for name in list(os.environ)
+             if re.fullmatch(r'(ETCD|CAIRN|GOFAIL_|AWS_).*|GOTRACEBACK|NOTIFY_SOCKET|WATCHDOG_USEC|(?i:(https?|all|no)_proxy)', name)}
+# For children that download packages.
+PROXY_ENV = {name: value for name, value in OUTER_ENV.items() if name.lower().endswith('_proxy')}
 os.environ['CAIRNCTL_CONFIG'] = 'none'
+
+
+def environment(*additions):
+    """Returns the environment for a child process, with the variables of these dicts added. None adds nothing."""
+    return {name: value for variables in (os.environ, *additions) for name, value in (variables or {}).items()}
 
 
 class Skip(unittest.SkipTest):
@@ -61,16 +76,22 @@ def release_ports():
         _reservations.pop().close()
 
 
-def until(description, probe, secs=HANG_S):
-    """Polls probe() until it returns a truthy value, and returns that value. Fails with `description` after
-    `secs` seconds.
+def until(description, probe, secs=HANG_S, details=None):
+    """Polls probe() until it returns a truthy value, and returns that value. After `secs` seconds, fails with
+    `description` and the result of details().
     """
-    end = time.monotonic() + secs
+    end, pause_s = time.monotonic() + secs, 0.01
     while time.monotonic() < end:
         if got := probe():
             return got
-        time.sleep(0.1)
-    raise AssertionError(f'timed out waiting for: {description}')
+        time.sleep(pause_s)
+        pause_s = min(1.5 * pause_s, 0.1)
+    raise AssertionError(f'timed out waiting for: {description}' + (f'\n{details()}' if details else ''))
+
+
+def b64(data):
+    """Returns bytes or text in Base64, as text."""
+    return base64.b64encode(data.encode() if isinstance(data, str) else data).decode()
 
 
 def memory_mib(process):
@@ -109,44 +130,50 @@ class Server:
                 '--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer,
                 '--initial-cluster', f'{self.name}={peer}', *self.args]
 
-    def start(self, wait=True):
-        # The server warns about unknown CAIRN_* variables, and the test harness has several.
-        inherited = {k: v for k, v in os.environ.items() if not k.startswith('CAIRN_')}
-        log = open(self.log_path, 'ab')
-        self.process = subprocess.Popen(self.command(), stdout=log, stderr=log, cwd=self.t.dir,
-                                        env={**inherited, **self.env})
-        log.close()
+    def start(self, wait=True, **popen_options):
+        with open(self.log_path, 'ab') as log:
+            self.process = subprocess.Popen(self.command(), stdout=log, stderr=log, cwd=self.t.dir,
+                                            env=environment(self.env), **popen_options)
         self.t.processes.append(self.process)
-        if wait:
-            self.wait_ready()
-        return self
+        return self.wait_ready() if wait else self
+
+    def failed_start(self):
+        """Starts the server, which must exit with status 1. Returns the log of that start."""
+        self.log_path.write_text('')
+        assert self.start(wait=False).process.wait(HANG_S) == 1, self.log()[-3000:]
+        return self.log()
+
+    def is_running(self):
+        return self.process is not None and self.process.poll() is None
+
+    def until(self, description, probe, secs=HANG_S):
+        """Like until(), but fails as soon as the process has exited. A failure shows the log."""
+        def attempt():
+            was_running = self.is_running()
+            got = probe()
+            assert got or was_running, f'{self.binary} exited with {self.process.returncode}:\n{self.log()[-3000:]}'
+            return got
+        return until(description, attempt, secs, lambda: self.log()[-3000:])
+
+    def wait_for_log(self, text):
+        self.until(f'{self.name} logs {text!r}', lambda: text in self.log())
+
+    def probe(self, path):
+        """Like get(), but returns (0, '') if the server does not respond."""
+        try:
+            return self.get(path, timeout=2)
+        except OSError:
+            return 0, ''
 
     def wait_ready(self):
-        """Waits until /health reports true. Fails if the process exits."""
-        end = time.monotonic() + HANG_S
-        while time.monotonic() < end:
-            if self.process.poll() is not None:
-                raise AssertionError(f'{self.binary} exited with {self.process.returncode}:\n'
-                                     + self.log()[-3000:])
-            try:
-                if 'true' in self.get('/health', timeout=2)[1]:
-                    return self
-            except OSError:
-                pass
-            time.sleep(0.02)
-        raise AssertionError('not ready:\n' + self.log()[-3000:])
+        """Waits until /health reports true."""
+        self.until(f'{self.name} is ready', lambda: self.is_running() and 'true' in self.probe('/health')[1])
+        return self
 
     def wait_listening(self):
         """Waits until /version responds. Unlike wait_ready, this works while an alarm is active."""
-        end = time.monotonic() + HANG_S
-        while time.monotonic() < end and self.process.poll() is None:
-            try:
-                if self.get('/version', timeout=2)[0] == 200:
-                    return self
-            except OSError:
-                pass
-            time.sleep(0.02)
-        raise AssertionError('not ready:\n' + self.log()[-3000:])
+        self.until(f'{self.name} listens', lambda: self.is_running() and self.probe('/version')[0] == 200)
+        return self
 
     def log(self):
         """Returns the output of all starts of this server."""
@@ -180,9 +207,14 @@ class Server:
         except urllib.error.HTTPError as e:
             return e.code, e.read().decode()
 
+    def metric(self, series):
+        """Returns the value of a series, given with its labels, or None."""
+        found = re.search(rf'^{re.escape(series)} (\S+)$', self.get('/metrics')[1], re.M)
+        return found and float(found[1])
+
     def ctl(self, *args, ctl='cairnctl', **kw):
         """Runs the tool `ctl` against this server. Keyword arguments and result are those of Test.run."""
-        return self.t.run([str(self.t.bin(ctl)), '--endpoints', self.endpoint, *args], **kw)
+        return self.t.ctl(ctl, ['--endpoints', self.endpoint], args, **kw)
 
     def json(self, *args, ctl='cairnctl'):
         """Runs the tool with `-w json` and returns the parsed output."""
@@ -216,7 +248,7 @@ class Test:
         directory = self.build / 'debian'
         for package in DEBIAN_PACKAGES[name]:
             if not (directory / package).exists():
-                _, log, rc = self.run([str(ROOT / 'tools/unpack_deb.sh'), str(directory), package], ok=False)
+                _, log, rc = self.run([str(ROOT / 'tools/unpack_deb.sh'), str(directory), package], ok=False, env=PROXY_ENV)
                 if rc == 77:
                     raise Skip(f"Debian's {name} needs a machine with apt")
                 assert rc == 0, f'cannot unpack the package {package}:\n{log}'
@@ -234,18 +266,22 @@ class Test:
         return reference.programs(self.build, version)
 
     def run(self, cmd, ok=True, input=None, env=None, timeout=HANG_S * 5):
-        """Runs a command in the test directory and returns (stdout, stderr, exit status).
-
-        Inherited ETCD_*, ETCDCTL_* and CAIRN_* variables are removed. With `ok`, a nonzero status fails the test.
+        """Runs a command in the test directory and returns (stdout, stderr, exit status). With `ok`, a nonzero status
+        fails the test.
         """
-        e = {k: v for k, v in os.environ.items() if not k.startswith(('ETCD_', 'ETCDCTL_', 'CAIRN_'))}
-        e['ETCDCTL_API'] = '3'
-        e.update(env or {})
         r = subprocess.run(cmd, input=input, capture_output=True, text=True, errors='surrogateescape',
-                           timeout=timeout, env=e, cwd=self.dir)
+                           timeout=timeout, env=environment({'ETCDCTL_API': '3'}, env), cwd=self.dir)
         if ok and r.returncode != 0:
             raise AssertionError(f'{cmd}: rc {r.returncode}\n{r.stdout}\n{r.stderr}')
         return r.stdout, r.stderr, r.returncode
+
+    def ctl(self, program, connection_flags, args, ok=True, **kw):
+        """Runs cairnctl or an etcdctl like run(). A command that must succeed gets HANG_S instead of the tool's
+        timeouts of 2 and 5 s, unless `args` sets them.
+        """
+        is_patient = ok and not SURVEY_COMMANDS & {str(a) for a in args}
+        timeouts = [f'--dial-timeout={HANG_S}s', f'--command-timeout={HANG_S}s'] if is_patient else []
+        return self.run([str(self.bin(program)), *connection_flags, *timeouts, *args], ok=ok, **kw)
 
     def server(self, *a, **kw):
         """Returns a Server that is not yet started."""

@@ -1,13 +1,15 @@
 """Multi-process clusters of Cairn or etcd members for tests, over plaintext or TLS with client certificates."""
+import http.client
 import json
 import os
 import pathlib
 import pwd
 import shutil
+import ssl
 import subprocess
 import time
 
-from cairn_test import HANG_S, ROOT, Server, Skip, free_port
+from cairn_test import HANG_S, ROOT, Server, Skip, until
 
 
 class Member(Server):
@@ -53,14 +55,7 @@ class Member(Server):
         kw = {}
         if self.user is not None:
             kw = {'user': self.user, 'group': pwd.getpwnam(self.user).pw_gid, 'extra_groups': []}
-        with open(self.log_path, 'ab') as log:
-            self.process = subprocess.Popen(self.command(), stdout=log, stderr=log, cwd=self.t.dir,
-                                            env={**os.environ, **self.env}, **kw)
-        self.t.processes.append(self.process)
-        return self
-
-    def is_running(self):
-        return self.process is not None and self.process.poll() is None
+        return super().start(wait=False, **kw)
 
 
 class Cluster:
@@ -93,17 +88,14 @@ class Cluster:
 
     def wait(self, members=None):
         """Waits until these members (default: all) serve a linearizable read."""
-        end = time.monotonic() + HANG_S
         members = members or self.members
-        r = None
-        while time.monotonic() < end:
+
+        def is_healthy():
             for m in members:
                 assert m.is_running(), f'{m.name} exited with {m.process.poll()}:\n' + m.log()[-3000:]
-            r = self.ctl('endpoint', 'health', members=members, ok=False)
-            if r[2] == 0:
-                return self
-            time.sleep(0.1)
-        raise AssertionError(f'not healthy: {r}\n' + '\n'.join(m.log()[-1500:] for m in members))
+            return self.ctl('endpoint', 'health', members=members, ok=False)[2] == 0
+        until('the members are healthy', is_healthy, details=lambda: '\n'.join(m.log()[-1500:] for m in members))
+        return self
 
     def flags(self, members=None):
         """Returns the client flags for these members: TLS files, then --endpoints."""
@@ -115,7 +107,7 @@ class Cluster:
 
     def ctl(self, *args, ctl='cairnctl', members=None, ok=True, input=None):
         """Runs the tool against these members (default: all). Returns (stdout, stderr, exit status)."""
-        return self.t.run([str(self.t.bin(ctl)), *self.flags(members), *args], ok=ok, input=input)
+        return self.t.ctl(ctl, self.flags(members), args, ok=ok, input=input)
 
     def json(self, *args, ctl='cairnctl', members=None):
         """Runs the tool with `-w json` and returns the parsed output."""
@@ -132,15 +124,10 @@ class Cluster:
 
     def leader(self):
         """Waits for a member that reports itself as leader and returns it."""
-        for _ in range(200):
-            for m in self.members:
-                if not m.is_running():
-                    continue
-                s = self.status([m]).get(m.url)
-                if s and s.get('leader') and s['leader'] == s['header']['member_id']:
-                    return m
-            time.sleep(0.1)
-        raise AssertionError('no leader')
+        def is_leader(m):
+            s = m.is_running() and self.status([m]).get(m.url)
+            return s and s.get('leader') == s['header']['member_id']
+        return until('a leader', lambda: next(filter(is_leader, self.members), None))
 
     def hashes(self, members=None, ctl='cairnctl', rev=0):
         """Returns (hash, compact revision) of each member at one revision, by default the current one."""
@@ -186,3 +173,22 @@ def service_user(name='nobody'):
 def chown(path, user):
     """Recursively gives the path to the user."""
     subprocess.run(['chown', '-R', f'{user}:', str(pathlib.Path(path))], check=True)
+
+
+def lose(members):
+    for m in members:
+        if m.is_running():
+            m.kill()
+    for m in members:
+        shutil.rmtree(m.data_dir, ignore_errors=True)
+
+
+def https_get(m, path):
+    """Sends a GET request over TLS with a client certificate. Returns (status, body)."""
+    certs = m.cluster.certs
+    tls = ssl.create_default_context(cafile=certs / 'ca.crt')
+    tls.load_cert_chain(certs / 'client.crt', certs / 'client.key')
+    c = http.client.HTTPSConnection('127.0.0.1', m.client_port, timeout=HANG_S, context=tls)
+    c.request('GET', path)
+    r = c.getresponse()
+    return r.status, r.read().decode()

@@ -3,7 +3,7 @@ import fcntl
 import shutil
 import subprocess
 
-from cairn_test import Skip
+from cairn_test import PROXY_ENV, Skip, environment
 
 INSTALL_S = 900
 KUBERNETES_VERSION = '1.34.3'
@@ -20,7 +20,7 @@ def install(build, name, *packages):
                 raise Skip(f'there is no micromamba to install {packages[0]}')
             shutil.rmtree(prefix, ignore_errors=True)
             r = subprocess.run(['micromamba', 'create', '-y', '-q', '-p', prefix, '-c', 'conda-forge', *packages],
-                               capture_output=True, text=True, timeout=INSTALL_S)
+                               capture_output=True, text=True, timeout=INSTALL_S, env=environment(PROXY_ENV))
             assert r.returncode == 0, f'cannot install {packages}: {(r.stderr + r.stdout)[-1000:]}'
             (prefix / 'installed').touch()
     return prefix / 'bin'

@@ -9,12 +9,11 @@ import time
 
 import grpc_client
 import history
-from cairn_test import Skip
+from cairn_test import HANG_S, Skip, until
 from cluster import Cluster
 from h2client import field
 from nemesis import resume, stop
 
-HANG_S = 60
 HOLD_S = 2.0  # minimum duration of a fault
 
 
@@ -25,25 +24,15 @@ def completed_ops(clients):
 
 def wait_for_writes(clients, since, count=20, hang_s=HANG_S):
     """Waits until `count` writes that started after the monotonic time `since` are acknowledged."""
-    end = time.monotonic() + hang_s
-    while time.monotonic() < end:
-        acks = [o for o in completed_ops(clients) if o.call > since and o.outcome == 'ok']
-        if len(acks) >= count:
-            return
-        time.sleep(0.1)
-    raise AssertionError(f'no writes for {hang_s} s')
+    until(f'{count} writes', lambda: sum(o.call > since and o.outcome == 'ok' for o in completed_ops(clients)) >= count, hang_s)
 
 
 def wait_for_writes_at(c, m):
     """Waits until a write through this member succeeds. Returns the elapsed seconds."""
     begin = time.monotonic()
-    end = time.monotonic() + HANG_S
-    while time.monotonic() < end:
-        r = c.ctl('put', 'back', m.name, '--command-timeout=500ms', members=[m], ok=False)
-        if r[2] == 0:
-            return time.monotonic() - begin
-        time.sleep(0.05)
-    raise AssertionError(f'{m.name} did not recover: {r}\n{m.log()[-3000:]}')
+    until(f'{m.name} recovers', lambda: c.ctl('put', 'back', m.name, '--command-timeout=500ms', members=[m], ok=False)[2] == 0,
+          details=lambda: m.log()[-3000:])
+    return time.monotonic() - begin
 
 
 def restart(c, m):

@@ -5,10 +5,9 @@ import socket
 import struct
 import urllib.parse
 
-from h2raw import (ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PADDED, PING, PREFACE, RST, SETTINGS, WINDOW,
-                   frame, message, request)
+from cairn_test import HANG_S
+from h2raw import ACK, DATA, END_HEADERS, END_STREAM, GOAWAY, HEADERS, PADDED, PING, PREFACE, RST, SETTINGS, WINDOW, frame, message, request
 
-HANG_S = 60
 READ_BYTES = 1 << 18
 WINDOW_BYTES = 1 << 30
 GRPC_STATUS, GRPC_MESSAGE = b'grpc-status', b'grpc-message'

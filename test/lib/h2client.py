@@ -5,8 +5,7 @@ import socket
 import ssl
 import struct
 
-from h2raw import (ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE, RST, SETTINGS, WINDOW, frame,
-                   message, number_varint, request)
+from h2raw import ACK, DATA, END_HEADERS, END_STREAM, HEADERS, PING, PREFACE, RST, SETTINGS, WINDOW, frame, message, number_varint, request
 
 
 def field(number, value):

@@ -4,12 +4,13 @@ import struct
 import threading
 import time
 
+from cairn_test import HANG_S
+
 PREFACE = b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'
 DATA, HEADERS, PRIORITY, RST, SETTINGS, PUSH, PING, GOAWAY, WINDOW, CONT = range(10)
 END_STREAM, ACK, END_HEADERS, PADDED, PRIO = 1, 1, 4, 8, 32
 (NO_ERROR, PROTOCOL, INTERNAL, FLOW, SETTINGS_TIMEOUT, STREAM_CLOSED, FRAME_SIZE, REFUSED, CANCEL,
  COMPRESSION, CONNECT, CALM) = range(12)
-HANG_S = 30
 
 
 def frame(kind, flags, stream, payload=b'', length=None):

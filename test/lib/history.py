@@ -6,7 +6,7 @@ import collections
 import subprocess
 import time
 
-HANG_S = 60
+from cairn_test import HANG_S
 
 Op = collections.namedtuple('Op', 'client call ret kind key value expected outcome revision seen seen_version error')
 

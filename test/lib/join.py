@@ -52,11 +52,9 @@ class JoinMember(PkiMember):
 
     def wait_for_reason(self, text):
         """Waits until /readyz and the log give this reason for waiting."""
-        try:
-            until(text, lambda: (body := self.readiness()).startswith('[-]join failed: ') and text in body)
-            until(text, lambda: text in self.log())
-        except AssertionError as e:
-            raise AssertionError(f'{e}\n{self.readiness()}\n{self.log()[-2000:]}') from None
+        until(text, lambda: (body := self.readiness()).startswith('[-]join failed: ') and text in body,
+              details=lambda: f'{self.readiness()}\n{self.log()[-2000:]}')
+        self.wait_for_log(text)
 
 
 class JoinCluster(PkiCluster):
@@ -98,10 +96,7 @@ class JoinCluster(PkiCluster):
             member_id, name, is_learner = self.listed().get(m.peer_url, (0, '', True))
             return name == m.name and not is_learner and member_id not in [e[0] for e in before.values()] and member_id
 
-        try:
-            member_id = until(f'{m.name} votes again', new_id, JOIN_S)
-        except AssertionError as e:
-            raise AssertionError(f'{e}\n{self.listed()}\n{m.log()[-3000:]}') from None
+        member_id = until(f'{m.name} votes again', new_id, JOIN_S, lambda: f'{self.listed()}\n{m.log()[-3000:]}')
         self.wait([m])
         return member_id
 

@@ -14,7 +14,7 @@ import subprocess
 
 import conda
 import image
-from cairn_test import HANG_S, ROOT, until
+from cairn_test import HANG_S, PROXY_ENV, ROOT, environment, until
 from machines import Failed, Site
 
 ARCH = {'x86_64': 'amd64', 'aarch64': 'arm64'}.get(os.uname().machine)
@@ -63,7 +63,8 @@ setsid containerd --config /etc/containerd.toml > /var/log/containerd.log 2>&1 &
 @functools.cache
 def images(build):
     """Runs `make image` once, and returns the directory of the archives."""
-    subprocess.run(['make', '--no-print-directory', 'image', f'BUILD={build}'], cwd=ROOT, check=True, timeout=30 * HANG_S)
+    subprocess.run(['make', '--no-print-directory', 'image', f'BUILD={build}'], cwd=ROOT, check=True, timeout=30 * HANG_S,
+                   env=environment(PROXY_ENV))
     return build / 'dist'
 
 
@@ -86,7 +87,7 @@ def node_programs(t):
     """Returns the paths of the programs that a node needs."""
     debian = t.build / 'debian'
     for package in ('containerd', 'runc'):
-        t.run([ROOT / 'tools/unpack_deb.sh', debian, package])
+        t.run([ROOT / 'tools/unpack_deb.sh', debian, package], env=PROXY_ENV)
     return [*(debian / 'containerd/usr/bin').iterdir(), next((debian / 'runc').glob('usr/*bin/runc')),
             conda.kubernetes(t.build) / 'kubelet', conda.kubernetes(t.build) / 'kubeadm',
             images(t.build) / f'cairn-{image.cairn_version()}-linux-{ARCH}' / 'cairnctl']

@@ -16,7 +16,7 @@ import shutil
 import subprocess
 import time
 
-from cairn_test import ROOT, Skip, until
+from cairn_test import OUTER_ENV, ROOT, Skip, until
 
 HANG_S = 300
 BOOT_S = 60
@@ -210,7 +210,7 @@ class Machine:
 
     def sh(self, text, ok=True, cwd='/srv'):
         """Runs a shell script as root, stopping at the first error. Returns (stdout, stderr, exit status)."""
-        env = {k: v for k, v in os.environ.items() if not k.startswith(('ETCD', 'NOTIFY_', 'CAIRNCTL_', 'XDG_'))}
+        env = {k: v for k, v in os.environ.items() if not k.startswith(('CAIRNCTL_', 'XDG_'))}
         env.update(HOME='/root', ETCDCTL_API='3', BUILD=self.site.t.build.name)
         root = [] if self.group or self.cgroups else ['chroot', str(self.base / 'root')]
         command = self.enter(*root, 'bash', '-euo', 'pipefail', '-c', f'cd {cwd}\n{text}')
@@ -250,7 +250,7 @@ class Site:
     """
 
     def __init__(self, t, names=('m1', 'm2', 'm3'), shares_net=False, over_repo=None,
-                 has_systemd=os.environ.get('CAIRN_SYSTEMD') == '1', has_containers=False):
+                 has_systemd=OUTER_ENV.get('CAIRN_SYSTEMD') == '1', has_containers=False):
         if os.getuid() != 0 or not all(shutil.which(p) for p in ('unshare', 'nsenter', 'ip', 'openssl', 'make')):
             raise Skip('simulated machines need root, util-linux, iproute2, openssl and make')
         if has_systemd and not os.path.exists('/lib/systemd/systemd'):

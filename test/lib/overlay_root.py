@@ -3,7 +3,7 @@ without affecting the host. Requires root and overlayfs.
 """
 import subprocess
 
-from cairn_test import HANG_S, Skip
+from cairn_test import HANG_S, PROXY_ENV, Skip, environment
 
 APT = 'DEBIAN_FRONTEND=noninteractive apt-get -qq -o Dpkg::Use-Pty=0'
 MOUNT_SCRIPT = '''
@@ -39,7 +39,7 @@ class Root:
         """Runs a shell script in the root. Returns (combined output, exit status)."""
         r = subprocess.run(['nsenter', '-t', str(self.holder.pid), '-m', 'chroot', str(self.root), 'sh', '-c', script],
                            stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
-                           errors='replace', timeout=timeout)
+                           errors='replace', timeout=timeout, env=environment(PROXY_ENV))
         assert not ok or r.returncode == 0, f'{script}: {r.returncode}\n{r.stdout[-4000:]}'
         return r.stdout, r.returncode
 

@@ -1,5 +1,4 @@
 """A standby, its source with TLS and authentication, and the faults and checks that their tests share."""
-import datetime
 import json
 import random
 import select
@@ -101,7 +100,7 @@ class Standby(Server):
         self.args += args
 
     def ctl(self, *args, **kw):
-        # Each login is a write, and some tests log in thousands of times. The default allows the disk only 2 s.
+        # Each login is a write. A command that is expected to fail must not fail at its login.
         login = [ROOT_USER, f'--dial-timeout={HANG_S}s'] if self.source.has_auth else []
         return super().ctl(*args, *login, **kw)
 
@@ -123,11 +122,8 @@ class Standby(Server):
     def catch_up(self):
         """Waits until it follows and has the source's revision, which it returns."""
         revision = self.source.revision()
-        try:
-            until('the standby has caught up', lambda: (s := self.status()).get('revision', 0) >= revision and not (
-                s['problem'] or s['leases_problem'] or s['users_problem']), 3 * HANG_S)
-        except AssertionError as e:
-            raise AssertionError(f'{e}\n{self.log()[-3000:]}') from None
+        self.until('the standby has caught up', lambda: (s := self.status()).get('revision', 0) >= revision and not (
+            s['problem'] or s['leases_problem'] or s['users_problem']), 3 * HANG_S)
         return revision
 
     def assert_equal(self):
@@ -153,10 +149,6 @@ class Standby(Server):
 def hash_of(server, *args):
     h = server.json('endpoint', 'hashkv', *args)[0]['HashKV']
     return h['hash'], h.get('compact_revision', 0)
-
-
-def rfc3339(seconds):
-    return datetime.datetime.fromtimestamp(int(seconds), datetime.timezone.utc).strftime('%Y-%m-%dT%H:%M:%SZ')
 
 
 def grant(caller, ttl_s):

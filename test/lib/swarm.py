@@ -6,8 +6,8 @@ import time
 
 from abuse import KINDS, Abuse, fill
 from cluster import Cluster
-from well_behaved_client import WellBehavedClient
 from endpoint import Endpoint, enable_auth
+from well_behaved_client import WellBehavedClient
 
 AUTH_MODES = ('plain', 'users', 'certificates')
 KEYS = 10_000

@@ -17,9 +17,9 @@ from websocket import ABNF
 import h2raw as h2
 import http_raw
 import websocket_client
-from cairn_test import HANG_S, free_port, memory_mib
+from cairn_test import HANG_S, b64, free_port, memory_mib
 from grpc_client import GRPC_STATUS, Stream, literals
-from proxy_test import Proxy
+from proxy import Proxy
 from requests_raw import Caller, message
 from watch_stream import fields
 
@@ -31,10 +31,6 @@ KEEP_ALIVE = Method('/etcdserverpb.Lease/LeaseKeepAlive', '/v3/lease/keepalive',
 HEADER_TABLE_SIZE, INITIAL_WINDOW_SIZE = 1, 4  # HTTP/2 settings
 TABLE_SIZE_0, STATUS_200 = b'\x20', b'\x88'  # in HPACK
 SOCKET_LAG_BYTES = 4_000_000  # in Base64, more than the 4 MiB that Linux buffers for a socket
-
-
-def b64(data):
-    return base64.b64encode(data).decode()
 
 
 def value_of(seed, size):

@@ -14,7 +14,7 @@ import subprocess
 import tarfile
 import time
 
-from cairn_test import HANG_S, ROOT, Skip, free_port
+from cairn_test import HANG_S, PROXY_ENV, ROOT, Skip, environment, free_port
 from image_files import image_files
 from overlay_root import Root
 
@@ -37,7 +37,7 @@ def built(t, name):
     """Builds the release in a fresh copy of the tree, without ccache. Returns the output directory."""
     tree = t.dir / name / 'tree'
     copy_sources(tree)
-    env = {**os.environ, 'CCACHE_DISABLE': '1', 'SOURCE_DATE_EPOCH': '1700000000', 'MAKEFLAGS': ''}
+    env = environment(PROXY_ENV, {'CCACHE_DISABLE': '1', 'SOURCE_DATE_EPOCH': '1700000000', 'MAKEFLAGS': ''})
     r = subprocess.run(['sh', '-c', 'tools/dist.sh out && tools/image.py out'], cwd=tree, env=env, timeout=BUILD_S,
                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     assert r.returncode == 0, r.stdout[-4000:]

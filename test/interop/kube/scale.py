@@ -20,13 +20,12 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent.parent
-sys.path[:0] = [str(ROOT / 'test' / subdir) for subdir in ('lib', 'e2e', 'bench', 'interop')]
-import reference  # noqa: E402
-from bench import cpu_of  # noqa: E402
-from cairn_test import HANG_S, Skip, Test  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from control_plane import ApiServer, ControllerManager, Kubelets  # noqa: E402
-from auto_restore_test import https_get  # noqa: E402
+sys.path[:0] = [str(ROOT / 'test' / subdir) for subdir in ('lib', 'bench', 'interop')]
+import reference
+from bench import cpu_of
+from cairn_test import HANG_S, Skip, Test, until
+from cluster import Cluster, https_get
+from control_plane import ApiServer, ControllerManager, Kubelets
 
 DEPLOYMENTS = '/apis/apps/v1/namespaces/default/deployments'
 DEPLOYMENT_COUNT = 20
@@ -101,14 +100,11 @@ def scale(api, i, replicas):
         assert status == 409, r
 
 
-def wait_for(api, pods):
-    end = time.monotonic() + CONVERGE_TIMEOUT_S
-    while True:
+def wait_for_pods(api, pods):
+    def counts():
         states = [d.get('status', {}) for d in api.ok('GET', DEPLOYMENTS + '?resourceVersion=0')['items']]
-        if sum(s.get('replicas', 0) for s in states) == sum(s.get('readyReplicas', 0) for s in states) == pods:
-            return
-        assert time.monotonic() < end, states
-        time.sleep(0.5)
+        return [sum(s.get(name, 0) for s in states) for name in ('replicas', 'readyReplicas')]
+    until(f'{pods} ready pods', lambda: counts() == [pods, pods] or time.sleep(0.4), CONVERGE_TIMEOUT_S, counts)
 
 
 def load(apis, pods):
@@ -116,11 +112,11 @@ def load(apis, pods):
     each = pods // DEPLOYMENT_COUNT
     for i in range(DEPLOYMENT_COUNT):
         apis[i % 2].ok('POST', DEPLOYMENTS, deployment(i, each))
-    wait_for(apis[0], each * DEPLOYMENT_COUNT)
+    wait_for_pods(apis[0], each * DEPLOYMENT_COUNT)
     for replicas in each // 2, each, 0:
         for i in range(DEPLOYMENT_COUNT):
             scale(apis[i % 2], i, replicas)
-        wait_for(apis[1], replicas * DEPLOYMENT_COUNT)
+        wait_for_pods(apis[1], replicas * DEPLOYMENT_COUNT)
 
 
 def print_latencies(title, by_value):

@@ -10,16 +10,15 @@ import json
 import re
 import sys
 import threading
-import time
 
 import etcd3
 import grpc
 
 sys.path.insert(0, sys.argv[1])
-from h2client import field  # noqa: E402
-from watch_stream import fields, kv  # noqa: E402
+from cairn_test import HANG_S, until
+from h2client import field
+from watch_stream import fields, kv
 
-HANG_S = 60
 host, port = sys.argv[2].rsplit(':', 1)
 client = etcd3.client(host=host, port=int(port))
 channel = grpc.insecure_channel(sys.argv[2])
@@ -51,14 +50,6 @@ def check(name, action, *args, **kw):
     except Exception as e:
         result = {'error': type(e).__name__, 'text': re.sub(r'0x[0-9a-f]+', '0x', str(e))}
     print(f'{name}: {json.dumps(result)}', flush=True)
-
-
-def until(condition):
-    end = time.monotonic() + HANG_S
-    while not condition():
-        assert time.monotonic() < end, 'timed out waiting for a condition'
-        time.sleep(0.05)
-    return True
 
 
 def rev():
@@ -154,7 +145,7 @@ def leases():
     check('info of an unknown lease', lambda: [client.get_lease_info(999).TTL, client.get_lease_info(999).grantedTTL])
     check('refresh an unknown lease', lambda: [r.TTL for r in client.refresh_lease(999)])
     client.put('l/b', '2', lease=43)
-    check('lease expiry', lambda: until(lambda: client.get('l/b')[0] is None))
+    check('lease expiry', lambda: until('the lease expires', lambda: client.get('l/b')[0] is None))
     check('revoke', lambda: lease.revoke())
     check('get after revoke', client.get, 'l/a')
     check('revoke an unknown lease', lambda: client.revoke_lease(999))
@@ -205,7 +196,7 @@ def watches():
         ids = [client.add_watch_callback(f'cb/{i}', seen.append) for i in range(20)]
         for i in range(20):
             client.put(f'cb/{i}', str(i))
-        until(lambda: len(seen) == 20)
+        until('20 events', lambda: len(seen) == 20)
         for i in ids:
             client.cancel_watch(i)
         client.put('cb/1', 'unseen')
@@ -217,7 +208,7 @@ def watches():
     def compacted():
         got = []
         client.add_watch_callback('w/1', got.append, start_revision=2)
-        until(lambda: got)
+        until('an event', lambda: got)
         return [type(got[0]).__name__, getattr(got[0], 'compacted_revision', None)]
     check('watch a compacted revision', compacted)
 
@@ -282,16 +273,16 @@ def lock_service():
     check('Lock with an unknown lease', locked, b'n', 999)
     check('Lock, empty name', lambda: decode_response(locked(b'', 61)))
     waiting = channel.unary_unary(f'/{lock}/Lock').future(field(1, b'n') + field(2, 62), timeout=HANG_S)
-    until(lambda: client.get_prefix_response('n/').count == 2)
+    until('two keys', lambda: client.get_prefix_response('n/').count == 2)
     check('Lock waits', waiting.done)
     check('Unlock', lambda: decode_response(call(lock, 'Unlock', field(1, b'n/3d'))))
     check('Lock acquired after waiting', lambda: decode_response(waiting.result()))
     check('Unlock again', lambda: decode_response(call(lock, 'Unlock', field(1, b'n/3d'))))
     check('Unlock, empty key', call, lock, 'Unlock', b'')
     canceled = channel.unary_unary(f'/{lock}/Lock').future(field(1, b'n') + field(2, 63), timeout=HANG_S)
-    until(lambda: client.get_prefix_response('n/').count == 2)
+    until('two keys', lambda: client.get_prefix_response('n/').count == 2)
     canceled.cancel()
-    check('Lock is cancelled', lambda: until(lambda: client.get_prefix_response('n/').count == 1))
+    check('Lock is cancelled', lambda: until('one key', lambda: client.get_prefix_response('n/').count == 1))
     check('Lock after the lease of the holder is revoked', lambda: [client.revoke_lease(62), decode_response(locked(b'n', 63))])
     check('Leader without a campaign', call, election, 'Leader', field(1, b'e'))
     first = []
@@ -312,7 +303,7 @@ def lock_service():
     check('Observe after Campaign', observed)
     second = channel.unary_unary(f'/{election}/Campaign').future(field(1, b'e') + field(2, 63) + field(3, b'two'),
                                                                 timeout=HANG_S)
-    until(lambda: client.get_prefix_response('e/').count == 2)
+    until('two keys', lambda: client.get_prefix_response('e/').count == 2)
     check('Resign', lambda: decode_response(call(election, 'Resign', field(1, key))))
     check('Campaign won after waiting', lambda: decode_response(second.result())[0])
     check('Observe the next leader', observed)

@@ -13,10 +13,10 @@ import urllib.parse
 OPEN_REQUESTS = 4
 os.environ['INITIAL_NO_AUTH_ACTION_COUNT'] = str(OPEN_REQUESTS)
 
-import boto3  # noqa: E402
-from moto.iam import access_control  # noqa: E402
-from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_backend_app  # noqa: E402
-from werkzeug.serving import WSGIRequestHandler, make_server  # noqa: E402
+import boto3
+from moto.iam import access_control
+from moto.moto_server.werkzeug_app import DomainDispatcherApplication, create_backend_app
+from werkzeug.serving import WSGIRequestHandler, make_server
 
 
 def reencode_query(path):
