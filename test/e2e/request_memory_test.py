@@ -1,12 +1,14 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that no KV request stops a member or takes it above --memory-limit, with more data than memory and cold caches."""
 import itertools
+import signal
 
 import pytest
 
 import h2raw
 from cairn_test import until
 from cluster import Cluster
+from grpc_client import Status
 from requests_raw import KV, VALUE, Caller, compare, message, op_delete, op_put, op_range, op_txn, tree, txn
 from watch_stream import WatchStream, fields
 
@@ -80,6 +82,11 @@ def watch(port, key, end, **options):
     return stream
 
 
+def write_long_keys(caller, count):
+    for first in range(0, count, 2000):
+        caller.request(KV + 'Txn', txn(success=nested([op_put(b'k/%s%06d' % (b'p' * 400, first + i), b'') for i in range(2000)])))
+
+
 def check_restart(cluster, revision):
     for m in cluster.members:
         m.kill()
@@ -137,9 +144,44 @@ def test_the_largest_lease_can_end(t, prefix):
 def test_long_keys_can_be_listed_but_not_deleted_at_once(t):
     """The index stores their common prefix once. Up to version 3.6, keys_only also returns their leases."""
     c = start(t, 1, '--compatibility-version=3.6')
-    caller, prefix = Caller(c.members[0].client_port), b'k/' + b'p' * 400
-    for first in range(0, 100_000, 2000):
-        caller.request(KV + 'Txn', txn(success=nested([op_put(b'%s%06d' % (prefix, first + i), b'') for i in range(2000)])))
-    assert len(c.ctl('get', 'k/', '--prefix', '--keys-only', '--command-timeout=60s')[0].split()) == 100_000
+    caller = Caller(c.members[0].client_port)
+    write_long_keys(caller, 100_000)
+    assert len(c.ctl('get', 'k/', '--prefix', '--keys-only')[0].split()) == 100_000
     assert WRITE_REJECTED in caller.outcome(KV + 'DeleteRange', message((1, ALL[0]), (2, ALL[1])))[1]
     check('list', c, 51)
+
+
+def test_stalled_watchers_do_not_each_get_a_copy_of_a_large_revision(t):
+    c = start(t, 1)
+    member = c.members[0]
+    writer = h2raw.Peer(('127.0.0.1', member.client_port))
+    for first in range(0, 300, 10):
+        writer.request(KV + 'Txn', txn(success=[op_put(b'k/%06d' % i, bytes(VALUE_BYTES)) for i in range(first, first + 10)]))
+    revision = member.json('del', 'k/', '--prefix')['header']['revision']
+    stalled = []
+    for _ in range(8):
+        stalled.append(WatchStream(member.client_port))
+        stalled[-1].create(*ALL, rev=revision, prev=True)
+        assert stalled[-1].read().created
+        small = watch(member.client_port, b'k/000000', b'', rev=revision)  # its turn comes after that watcher's
+        assert len(small.read().events) == 1
+    check('stalled watchers', c, revision)
+    for stream in stalled[1:]:
+        stream.close()
+    assert len(watch(member.client_port, *ALL, rev=revision, prev=True).read().events) == 300  # after the first one's eviction
+
+
+def test_a_lagging_follower_rejects_a_large_delete(t):
+    c = Cluster(t, args=['--memory-limit', str(LIMIT_MIB << 20)]).start()
+    leader = c.leader()
+    follower = next(m for m in c.members if m is not leader)
+    caller, late = Caller(leader.client_port), Caller(follower.client_port)
+    late.request(KV + 'Range', message((1, b'none')))
+    follower.process.send_signal(signal.SIGSTOP)
+    write_long_keys(caller, 60_000)
+    calls = [late.start(KV + 'DeleteRange', message((1, ALL[0]), (2, ALL[1]))), late.start(KV + 'Txn', txn(success=[op_delete(*ALL)]))]
+    follower.process.send_signal(signal.SIGCONT)
+    for call in calls:
+        with pytest.raises(Status, match=f'{WRITE_REJECTED}|timed out'):
+            late.finish(call)
+    check('rejected', c, 31)

@@ -8,6 +8,8 @@
  * at once. Any other request waits for a ReadIndex and is checked again, and only that second check
  * rejects it. The check at apply time remains authoritative.
  *
+ * A range delete always waits for a ReadIndex. A member that lags would underestimate its memory.
+ *
  * A waiting request holds a copy of its body but not the decoded Txn, which can be 40 times larger.
  *
  * Invariant: check_cost and the core see only authorized requests.
@@ -74,12 +76,26 @@ static bool is_verdict_final(const struct service_call *sc, const struct parked 
            core_auth_revision(core) == parked->auth_revision;
 }
 
+static void on_read_index(struct core_request *r);
+
+static void barrier_submit(struct service_call *sc, struct parked *parked)
+{
+    service_call_set_kind(sc, CORE_BARRIER);
+    sc->req.on_reply = on_read_index;
+    sc->req.user = parked;
+    service_call_submit(sc);
+}
+
 static void on_read_index(struct core_request *r)
 {
     struct service_call *sc = container_of(r, struct service_call, req);
     struct parked *parked = r->user;
     struct auth_info identity;
     int err = sc->call == NULL ? ERR_RPC_CONTEXT_CANCELED : r->err;
+    if (err == ERR_RPC_LEADER_CHANGED && parked->verdict == 0) { /* clients do not retry writes */
+        barrier_submit(sc, parked);
+        return;
+    }
     sc->proposal = parked->proposal;
     list_node_init(&sc->req.node);
     if (err == 0 && is_verdict_final(sc, parked)) {
@@ -108,10 +124,7 @@ COLD static void confirm_with_read_index(struct service_call *sc, int verdict)
     if (sc->has_arena) {
         service_call_arena_reset(sc);
     }
-    service_call_set_kind(sc, CORE_BARRIER);
-    sc->req.on_reply = on_read_index;
-    sc->req.user = parked;
-    service_call_submit(sc);
+    barrier_submit(sc, parked);
 }
 
 void service_call_propose(struct service_call *sc)
@@ -124,7 +137,7 @@ void service_call_propose(struct service_call *sc)
         return;
     }
     err = check_permissions(sc, &identity);
-    if (err == 0) {
+    if (err == 0 && (!sc->deletes_range || rejection != 0)) {
         submit(sc, &identity);
     } else if (rejection != 0) {
         service_call_reject(sc, rejection); /* as in etcd, validation comes before authorization */

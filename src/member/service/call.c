@@ -84,6 +84,7 @@ struct service_call *service_call_begin(struct service *s, struct grpc_call *cal
     sc->msg = NULL;
     sc->on_reply = on_reply;
     sc->check_cost = NULL;
+    sc->deletes_range = false;
     sc->is_canceled = false;
     sc->owner = NULL;
     sc->method_data = 0;

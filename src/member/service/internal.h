@@ -64,6 +64,7 @@ struct service_call {
     struct auth_credentials caller; /* points into `credentials` */
     struct buf credentials;
     bool has_arena;
+    bool deletes_range; /* check_cost must see every committed key */
     bool is_canceled;
     void *owner; /* if not NULL, on_reply runs even after a disconnect */
     uint64_t method_data;

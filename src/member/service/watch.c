@@ -59,6 +59,8 @@ struct watch_call {
     struct map by_id;       /* id -> client_watch */
     uint64_t weight;        /* total charged to the client's quota */
     int64_t next_id;
+    struct env_timer quota_timer; /* runs until has_quota_for(refused_bytes) */
+    size_t refused_bytes;
     struct env_timer progress;
     size_t progress_watches;
     struct require_leader leader;
@@ -174,11 +176,38 @@ static void fragments_send(struct watch_call *wc, struct wire_watch_resp *r,
     }
 }
 
+/* Returns true if the stream may hold `bytes` of events that no other stream shares. Watchers at
+ * different revisions each have their own copy, and one revision can be very large. */
+static bool has_quota_for(const struct watch_call *wc, size_t bytes)
+{
+    return bytes <= GRPC_RESPONSE_SMALL ||
+           (!grpc_call_is_over_response_quota(wc->call) &&
+            (bytes <= LIMIT_UNSENT_GUARANTEED ||
+             !client_quota_is_exhausted(grpc_call_quota(wc->call), CLIENT_QUOTA_UNSENT_BYTES)));
+}
+
+static void watch_on_writable(struct grpc_call *call);
+
+static void on_quota_timer(struct env_timer *t)
+{
+    struct watch_call *wc = container_of(t, struct watch_call, quota_timer);
+    if (!has_quota_for(wc, wc->refused_bytes)) {
+        exec_of(wc->watches)->ops->timer_start(exec_of(wc->watches), t, GRPC_QUOTA_POLL_MS);
+    } else if (grpc_call_can_send(wc->call)) {
+        watch_on_writable(wc->call);
+    }
+}
+
 static bool on_deliver(struct watcher *w, const struct watch_delivery *d)
 {
     struct client_watch *cw = container_of(w, struct client_watch, w);
     struct watch_call *wc = call_of(w->stream);
     if (!grpc_call_can_send_parts(wc->call, d->bytes)) {
+        return false;
+    }
+    if (!has_quota_for(wc, d->unshared_bytes)) {
+        wc->refused_bytes = d->unshared_bytes;
+        on_quota_timer(&wc->quota_timer);
         return false;
     }
     struct wire_watch_resp r = response_make(wc, cw->id, d->header_rev);
@@ -520,6 +549,7 @@ static void watch_on_start(struct grpc_call *call)
     watch_stream_init(&wc->stream, &stream_ops);
     map_init(&wc->by_id);
     wc->progress.fire = on_progress;
+    wc->quota_timer.fire = on_quota_timer;
     require_leader_add(watches->service, call, &wc->leader, on_leader_lost);
     list_push_back(&watches->streams, &wc->node);
     watches->count++;
@@ -531,6 +561,7 @@ static void call_end(struct watch_call *wc)
 {
     struct watches *watches = wc->watches;
     struct grpc_call *call = wc->call;
+    exec_of(watches)->ops->timer_stop(exec_of(watches), &wc->quota_timer);
     if (wc->progress_watches > 0) {
         exec_of(watches)->ops->timer_stop(exec_of(watches), &wc->progress);
     }

@@ -152,6 +152,8 @@ void grpc_call_unpause(struct grpc_call *call);
 /* ---- responses ---- */
 
 enum { GRPC_RESPONSE_SMALL = 64 << 10, GRPC_RESPONSE_TINY = 2 << 10 };
+/* Any connection can free response quota, so no single event announces it. */
+enum { GRPC_QUOTA_POLL_MS = 50 };
 /* Returns whether the client's unsent responses have used up its fair share of
  * LIMIT_RESPONSE_BUFFER_BYTES. The service should then reject, before executing it, any request
  * whose response would exceed GRPC_RESPONSE_SMALL (GRPC_RESPONSE_TINY if the connection also has a

@@ -16,7 +16,6 @@
 
 enum {
     LOCAL_CHUNK_BYTES = 64 << 10,
-    QUOTA_POLL_MS = 50, /* any connection can free quota, so no single event announces it */
 };
 
 struct grpc_local {
@@ -438,7 +437,7 @@ static void sink_wait_for_quota(struct grpc_call *call)
     struct grpc_local_call *lc = local_of(call);
     struct env_exec *exec = lc->local->server->env->exec;
     lc->quota_timer.fire = on_quota_timer;
-    exec->ops->timer_start(exec, &lc->quota_timer, QUOTA_POLL_MS);
+    exec->ops->timer_start(exec, &lc->quota_timer, GRPC_QUOTA_POLL_MS);
 }
 
 static void on_quota_timer(struct env_timer *t)

@@ -19,7 +19,7 @@
 #include "base/limits.h"
 #include "net/internal.h"
 
-enum { SCAN_MAX = 64 };
+enum { SCAN_MAX = 64, STALL_SEARCH_MS = 250 };
 
 static uint64_t last_request_ms(const struct net_conn *c)
 {
@@ -192,12 +192,31 @@ static bool is_output_scarce(const struct net_conn *c)
            client_quota_table_is_scarce(c->server->quotas, CLIENT_QUOTA_UNSENT_BYTES);
 }
 
+static void evict_stalled(struct net_server *s);
+
+static void on_stall_timer(struct env_timer *t)
+{
+    struct net_server *s = container_of(t, struct net_server, stall_timer);
+    if (!list_is_empty(&s->conns) &&
+        client_quota_table_is_scarce(s->quotas, CLIENT_QUOTA_UNSENT_BYTES)) {
+        evict_stalled(s);
+    }
+}
+
+/* The timer repeats the search, because clients that wait for this memory cause no flush. */
+static void evict_stalled(struct net_server *s)
+{
+    evict_largest(s, CLIENT_QUOTA_UNSENT_BYTES);
+    s->stall_timer.fire = on_stall_timer;
+    s->env->exec->ops->timer_start(s->env->exec, &s->stall_timer, STALL_SEARCH_MS);
+}
+
 size_t net_conn_flush_budget(struct net_conn *c)
 {
     if (!is_output_scarce(c)) {
         return NET_FLUSH_BYTES;
     }
-    evict_largest(c->server, CLIENT_QUOTA_UNSENT_BYTES);
+    evict_stalled(c->server);
     return LIMIT_UNSENT_SOCKET;
 }
 

@@ -106,6 +106,7 @@ struct net_server {
     struct env_timer drain_timer; /* ends the wait for clients to acknowledge the drain */
     void (*on_drained)(void *arg);
     void *drained_arg;
+    struct env_timer stall_timer; /* runs while memory for unsent responses is scarce */
     struct env_timer grace_timer;
     void (*on_stopped)(void *arg);
     void *stopped_arg;

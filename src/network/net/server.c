@@ -63,6 +63,7 @@ void net_server_destroy(struct net_server *s)
         return;
     }
     ensure(list_is_empty(&s->conns));
+    s->env->exec->ops->timer_stop(s->env->exec, &s->stall_timer);
     net_handshakes_deinit(s);
     LIST_FOREACH (&s->listeners, n) {
         net_listener_close(LIST_ENTRY(n, struct net_listener, node));

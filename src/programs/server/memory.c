@@ -13,6 +13,7 @@ enum {
     CHECK_MS = 1000,
     GROWN_BYTES = 4 << 20,              /* growth that is worth a trim */
     QUIET_NS = CHECK_MS * 1000000 / 20, /* less CPU time per check counts as idle */
+    TRIM_AGAIN_MS = 5000,               /* while above the limit */
     LOG_INTERVAL_MS = 60000,
 };
 
@@ -38,7 +39,9 @@ static void update_pressure(struct server_memory *m, uint64_t bytes)
     } else if (m->is_under_pressure && bytes < m->limit - m->limit / 8) {
         set_pressure(m, false, bytes);
     }
-    m->has_trimmed = m->has_trimmed && bytes > m->limit;
+    /* Memory that is freed later does not shrink the process without another trim. */
+    m->has_trimmed =
+        m->has_trimmed && bytes > m->limit && env_mono_ms(m->env) < m->trimmed_ms + TRIM_AGAIN_MS;
 }
 
 static void job_run(struct env_job *job)
@@ -52,6 +55,7 @@ static void job_done(struct env_job *job)
     struct server_memory *m = container_of(job, struct server_memory, job);
     m->is_running = false;
     m->has_trimmed = true;
+    m->trimmed_ms = env_mono_ms(m->env);
     m->low_bytes = os_memory_anonymous();
     if (m->on_stopped != NULL) {
         m->on_stopped(m->arg);

@@ -32,8 +32,9 @@ struct server_memory {
     uint64_t low_bytes; /* smallest process size since the last trim */
     uint64_t cpu_ns;    /* at the last check */
     uint64_t last_log_ms;
+    uint64_t trimmed_ms;
     bool is_running;  /* the job is running */
-    bool has_trimmed; /* a trim has run, and no later check was below the limit */
+    bool has_trimmed; /* a trim has run recently, and no later check was below the limit */
     bool is_under_pressure;
     void (*on_stopped)(void *arg); /* NULL: not stopping */
     void *arg;

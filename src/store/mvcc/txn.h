@@ -32,6 +32,8 @@ bool mvcc_txn_is_read_only(const struct wire_txn_req *req);
 /* Returns true if all operations are serializable ranges, or there are none. Such a Txn needs no
  * ReadIndex. */
 bool mvcc_txn_is_serializable(const struct wire_txn_req *req);
+/* Returns true if any branch, at any depth, has a delete with a range_end. */
+bool mvcc_txn_deletes_range(const struct wire_txn_req *req);
 
 /* Runs one step of a Txn, which may be read-only, like mvcc_apply_delete. If `body` is NULL, ranges
  * are not executed. Further errors, all without effect: those of mvcc_apply_put, ERR_RPC_FUTURE_REV

@@ -340,3 +340,20 @@ bool mvcc_txn_is_serializable(const struct wire_txn_req *req)
     return ops_are_ranges(req->success, req->success_count, true) &&
            ops_are_ranges(req->failure, req->failure_count, true);
 }
+
+static bool ops_delete_range(const struct wire_op *ops, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if ((ops[i].kind == WIRE_OP_DELETE && ops[i].del.range_end.len > 0) ||
+            (ops[i].kind == WIRE_OP_TXN && mvcc_txn_deletes_range(ops[i].txn))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool mvcc_txn_deletes_range(const struct wire_txn_req *req)
+{
+    return ops_delete_range(req->success, req->success_count) ||
+           ops_delete_range(req->failure, req->failure_count);
+}

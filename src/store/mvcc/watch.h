@@ -63,6 +63,7 @@ struct watch_delivery {
     size_t count;                /* number of buffers */
     size_t event_count;
     size_t bytes;
+    size_t unshared_bytes; /* in buffers that no stream holds yet */
 };
 
 struct watch_stream_ops {

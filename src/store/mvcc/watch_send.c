@@ -286,6 +286,8 @@ static int out_fill(struct watchable_store *ws, const struct watcher *w, struct 
         if (err == 0) {
             ws->out[d->count++] = b;
             d->bytes += b->len;
+            d->unshared_bytes +=
+                atomic_load_explicit(&b->refs, memory_order_relaxed) == 1 ? b->len : 0;
         } else if (result == 0 || result == ERR_COLD) {
             result = err;
         }

@@ -49,7 +49,6 @@ static void writes_are_normalized(void **state)
         /* wrong wire type; unknown field */
         {KV "Put", B("\x0a\x01k\x08\x05\x38\x01"), B("\x0a\x01k")},
         {KV "DeleteRange", B("\x0a\x01k\x12\x00"), B("\x0a\x01k")},
-        {KV "DeleteRange", B("\x0a\x01k\x12\x01l"), B("\x0a\x01k\x12\x01l")},
         {KV "Compact", B("\x08\x85\x00"), B("\x08\x05")},
         {KV "Txn", B("\x12\x07\x1a\x05\x0a\x01k\x12\x00"), B("\x12\x05\x1a\x03\x0a\x01k")},
         {KV "Txn", B("\x0a\x06\x1a\x01k\x82\x04\x00\x12\x05\x12\x03\x0a\x01k"),
@@ -65,6 +64,19 @@ static void writes_are_normalized(void **state)
         assert_memory_equal(fake.body.data, rows[i].logged.data, rows[i].logged.len);
         core_respond(r, ERR_RPC_NO_SPACE);
     }
+}
+
+/* Its memory is estimated from the index, which must be current. */
+static void range_delete_waits_for_a_read_index(void **state)
+{
+    (void)state;
+    const struct bytes request = B("\x0a\x01k\x12\x01l");
+    rpc_bytes(KV "DeleteRange", request);
+    fake_reply(fake_peek(CORE_BARRIER), ERR_RPC_LEADER_CHANGED);
+    fake_reply(fake_peek(CORE_BARRIER), 0);
+    struct core_request *r = fake_peek(CORE_PROPOSE);
+    assert_true(slice_equal(buf_slice(&fake.body), slice_make(request.data, request.len)));
+    core_respond(r, ERR_RPC_NO_SPACE);
 }
 
 static void expect_end(enum compat_version version, struct slice end)
@@ -122,6 +134,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(writes_are_normalized, service_fixture_setup,
+                                        service_fixture_teardown),
+        cmocka_unit_test_setup_teardown(range_delete_waits_for_a_read_index, service_fixture_setup,
                                         service_fixture_teardown),
         cmocka_unit_test_setup_teardown(empty_range_end_depends_on_the_version,
                                         service_fixture_setup, service_fixture_teardown),
