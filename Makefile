@@ -7,6 +7,7 @@
 # T, SECS                fuzz target and duration
 # SEED, STEPS, SCENARIO  for `make sim`
 # HOURS                  for `make sim-marathon`
+# CI                     if set, warnings are errors
 
 BUILD ?= build
 PREFIX ?= /usr/local
@@ -22,8 +23,13 @@ MESON_OPTS ?=
 ETCD_NAMES ?= yes
 ARCH ?=
 
+WERROR = $(if $(CI),true,false)
+SETUP = meson setup -Dwerror=$(WERROR)
+# $(call set_option,NAME,JSON_VALUE,VALUE) reconfigures $(BUILD) unless the option has that value.
+set_option = grep -qF '"name": "$(1)", "value": $(2),' $(BUILD)/meson-info/intro-buildoptions.json || meson configure $(BUILD) -D$(1)=$(or $(3),$(2))
+
 .DEFAULT_GOAL := all
-.PHONY: all programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-standby sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
+.PHONY: all with-tests programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-standby sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
 
 help:
 	@sed -n 's/^### \(.*\)/\n\1/p; s/^## /  /p' Makefile | tail -n +2
@@ -43,7 +49,7 @@ test:
 	@$(MAKE) --no-print-directory all
 	@tools/run_tests.py --build $(BUILD) --only test
 
-## check          check formatting, layering, function length, READMEs, references and unused functions; run clang-tidy
+## check          check formatting, layering, function length, READMEs, references and unused functions; run ruff and clang-tidy; link the fuzz targets
 check:
 	@tools/deps.sh build check
 	@$(MAKE) --no-print-directory all
@@ -61,16 +67,16 @@ format:
 ### Build
 
 ## all            build everything in build/, with the programs in build/bin/ (default)
-all: $(BUILD)/build.ninja
+all: with-tests
 	@ninja -C $(BUILD) -j $(JOBS)
 
 ## programs       build only the programs, without tests (half the time of all)
 programs: $(BUILD)/build.ninja
 	@ninja -C $(BUILD) -j $(JOBS) $(addprefix bin/,cairn cairnctl cairnutl etcd etcdctl etcdutl)
 
-## deps           install missing Debian packages (needs root or sudo)
+## deps           install the packages that `make all` needs (needs root or sudo)
 deps:
-	@tools/deps.sh build
+	@tools/deps.sh unit
 
 ## clean          remove the build directories
 clean:
@@ -125,12 +131,12 @@ sim: all
 	  $(if $(SCENARIO),--scenario $(SCENARIO)) --trace $(BUILD)/sim/trace.txt
 
 ## sim-join       simulate 1,000 wipes of machines with --join, among crashes and partitions (ARGS="--seed 7 --log")
-sim-join: $(BUILD)/build.ninja
+sim-join: with-tests
 	@ninja -C $(BUILD) -j $(JOBS) sim/self_replace
 	@$(BUILD)/sim/self_replace $(or $(ARGS),--wipes 1000)
 
 ## sim-standby    simulate a standby and its source with 500 seeds: crashes, reseeds, restores, promotions (ARGS="--seed 7 --log")
-sim-standby: $(BUILD)/build.ninja
+sim-standby: with-tests
 	@ninja -C $(BUILD) -j $(JOBS) sim/standby
 	@$(BUILD)/sim/standby $(or $(ARGS),--count 500)
 
@@ -160,7 +166,7 @@ corruption: all
 	@$(BUILD)/test/unit/node/corruption_test $(or $(ARGS),5000)
 
 ## backup-model   check 12,000 restores from tampered repositories against the full history (ARGS="WORLDS FIRST_SEED")
-backup-model: $(BUILD)/build.ninja
+backup-model: with-tests
 	@ninja -C $(BUILD) -j $(JOBS) test/unit/backup/backup_model_test
 	@$(BUILD)/test/unit/backup/backup_model_test $(or $(ARGS),150)
 
@@ -203,14 +209,14 @@ fuzz-cost:
 
 ## cov            report the line coverage of the unit tests (build-cov/coverage.txt)
 cov:
-	@tools/deps.sh build cov
-	@[ -f build-cov/build.ninja ] || meson setup build-cov -Db_coverage=true
+	@tools/deps.sh unit cov
+	@[ -f build-cov/build.ninja ] || $(SETUP) build-cov -Db_coverage=true
 	@ninja -C build-cov -j $(JOBS) && tools/run_tests.py --build build-cov --only unit,crash && tools/cov.sh build-cov
 
 ## cov-sim        report the simulator's coverage of raft, core, storage, auth and peer (build-cov/sim-coverage.txt)
 cov-sim:
-	@tools/deps.sh build
-	@[ -f build-cov/build.ninja ] || meson setup build-cov -Db_coverage=true
+	@tools/deps.sh unit
+	@[ -f build-cov/build.ninja ] || $(SETUP) build-cov -Db_coverage=true
 	@ninja -C build-cov -j $(JOBS) sim/simulator && tools/sim_cov.py --build build-cov
 
 ### Benchmarks
@@ -266,10 +272,8 @@ docs-reference: $(BUILD)/build.ninja
 
 ## install        install into $(DESTDIR)$(PREFIX); ETCD_NAMES=no omits etcd, etcdctl, etcdutl and the etcd.service alias
 install: $(BUILD)/build.ninja
-	@names=$(if $(filter no,$(ETCD_NAMES)),false,true); options=$(BUILD)/meson-info/intro-buildoptions.json; \
-	  { grep -qF '"name": "prefix", "value": "$(PREFIX)"' $$options && \
-	    grep -qF "\"name\": \"etcd_names\", \"value\": $$names" $$options; } || \
-	  meson configure $(BUILD) --prefix $(PREFIX) -Detcd_names=$$names # it may have been configured differently
+	@$(call set_option,prefix,"$(PREFIX)",$(PREFIX))
+	@$(call set_option,etcd_names,$(if $(filter no,$(ETCD_NAMES)),false,true))
 	@ninja -C $(BUILD) -j $(JOBS) installed
 	@DESTDIR=$(DESTDIR) meson install -C $(BUILD) --no-rebuild $(if $(DESTDIR),--destdir $(DESTDIR))
 
@@ -300,8 +304,19 @@ release:
 
 # Internal targets.
 
-$(BUILD)/build.ninja: | deps
-	@meson setup $(BUILD) --prefix $(PREFIX) $(MESON_OPTS)
+# The tests are left out at first, so that the programs need none of their dependencies.
+$(BUILD)/build.ninja: | program-deps
+	@$(SETUP) $(BUILD) --prefix $(PREFIX) -Dtests=$(HAS_TESTS) $(MESON_OPTS)
+
+HAS_TESTS = false
+with-tests: HAS_TESTS = true
+with-tests: deps $(BUILD)/build.ninja
+	@$(call set_option,tests,true)
+	@$(if $(CI),$(call set_option,werror,true))
+
+.PHONY: program-deps
+program-deps:
+	@tools/deps.sh build
 
 test-rest: all
 	@tools/deps.sh build test-rest
@@ -312,14 +327,14 @@ reference-programs:
 	@python3 test/interop/reference.py --build $(BUILD) 3.7
 
 build-asan/build.ninja: | deps
-	@meson setup build-asan -Db_sanitize=address,undefined -Db_lundef=false
+	@$(SETUP) build-asan -Db_sanitize=address,undefined -Db_lundef=false
 
 # Only the server, and without optimization, which shortens the build.
 build-asan-server/build.ninja: | deps
-	@meson setup build-asan-server -Db_sanitize=address,undefined -Db_lundef=false -Dtests=false -Doptimization=0
+	@$(SETUP) build-asan-server -Db_sanitize=address,undefined -Db_lundef=false -Dtests=false -Doptimization=0
 
 build-tsan/build.ninja: | deps
-	@meson setup build-tsan -Db_sanitize=thread -Db_lundef=false
+	@$(SETUP) build-tsan -Db_sanitize=thread -Db_lundef=false
 
 asan-programs: build-asan/build.ninja
 	@ninja -C build-asan -j $(JOBS)
@@ -341,4 +356,4 @@ whole: $(BUILD)-whole/build.ninja
 	@ninja -C $(BUILD)-whole -j $(JOBS) bin/cairn
 
 $(BUILD)-whole/build.ninja: | deps
-	@meson setup $(BUILD)-whole -Dtests=false -Dwhole_server=true
+	@$(SETUP) $(BUILD)-whole -Dtests=false -Dwhole_server=true

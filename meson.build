@@ -1,6 +1,6 @@
 # Top-level build definition: compiler flags, external libraries, and the order of layers and modules.
 project('cairn', 'c', version: '0.3.0', license: 'Apache-2.0', meson_version: '>=1.0.0',
-  default_options: ['c_std=gnu17', 'warning_level=2', 'werror=true', 'buildtype=debugoptimized',
+  default_options: ['c_std=gnu17', 'warning_level=2', 'buildtype=debugoptimized',
     'b_ndebug=false', 'b_pie=true'])
 
 cc = meson.get_compiler('c')
@@ -12,8 +12,12 @@ add_project_arguments(cc.get_supported_arguments(
   '-Wshadow', '-Wconversion', '-Wstrict-prototypes', '-Wmissing-prototypes', '-Wswitch-enum',
   '-Wvla', '-Wimplicit-fallthrough', '-Wformat=2', '-Wno-gnu-zero-variadic-macro-arguments',
   '-Wno-missing-field-initializers', '-fno-strict-aliasing', '-fno-plt', '-fstack-protector-strong',
-  '-fstack-clash-protection', '-fcf-protection', '-D_GNU_SOURCE', '-D_FORTIFY_SOURCE=2',
+  '-fstack-clash-protection', '-fcf-protection', '-D_GNU_SOURCE',
   ), language: 'c')
+if get_option('optimization') != '0' # glibc warns without optimization
+  # Some compilers predefine it with another value.
+  add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', language: 'c')
+endif
 # Only the server uses link-time optimization. The other programs link normally, so the objects are fat.
 server_link_args = []
 if get_option('whole_server')
@@ -105,12 +109,14 @@ if is_static
   cmake = import('cmake')
   wslay_options = cmake.subproject_options()
   wslay_options.add_cmake_defines({'WSLAY_CONFIGURE_INSTALL': false, 'CMAKE_POSITION_INDEPENDENT_CODE': true})
-  wslay_options.append_compile_args('c', '-fstack-protector-strong', '-D_FORTIFY_SOURCE=2')
+  wslay_options.append_compile_args('c', '-fstack-protector-strong', '-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2')
   wslay_dep = cmake.subproject('wslay', options: wslay_options).dependency('wslay')
 else
   wslay_dep = cc.find_library('wslay', has_headers: 'wslay/wslay.h')
 endif
 cmocka_dep = dependency('cmocka', required: get_option('tests'))
+# cmocka 2 deprecates assert_in_range, but Debian 12 and 13 lack its replacements.
+cmocka_dep = declare_dependency(dependencies: cmocka_dep, compile_args: '-DCMOCKA_DISABLE_DEPRECATION_WARNINGS')
 
 installed = [] # the targets that `make install` must build
 foreach layer, modules : layers

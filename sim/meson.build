@@ -17,11 +17,11 @@ if get_option('tests')
     dependencies: [sim_dep, bucket_dep, auto_restore_dep, restore_dep, threads_dep])
 
   # 200 seeds (the first 50 in `make test`), every scenario, and a determinism check.
-  foreach first : ['1', '51', '101', '151']
-    test('sim-seeds-' + first, simulator, args: ['--from', first, '--count', '50'],
-      suite: first == '1' ? 'seeds' : 'sim', timeout: 1200)
+  foreach first : range(1, 200, 25)
+    test('sim-seeds-@0@'.format(first), simulator, args: ['--from', first.to_string(), '--count', '25'],
+      suite: first <= 50 ? 'seeds' : 'sim', timeout: 1200)
   endforeach
-  test('sim-scenarios', simulator, args: ['--scenario', 'all'], suite: 'sim', timeout: 1200)
+  test('sim-scenarios', simulator, args: ['--scenario', 'all'], suite: 'sim', timeout: 1200, priority: 1)
   test('sim-twice', simulator, args: ['--from', '1', '--count', '8', '--twice'], suite: 'sim',
     timeout: 1200)
 

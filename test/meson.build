@@ -1,5 +1,13 @@
 # Builds the unit tests of each module (test/unit/<module>), the other test programs, and the fuzz targets.
 if get_option('tests')
+  # Fixtures that many test programs share. They are linked whole, so that a fake overrides the real library.
+  foreach name, sources : {'memfs': 'lib/memfs.c', 'certs': 'lib/certs.c', 'fakedb': 'lib/fakedb.c',
+      'cluster_fixture': 'lib/cluster_fixture.c', 'member_fixture': 'lib/member_fixture.c',
+      'fake_env': 'unit/net/fake_env.c', 'grpc_bed': 'unit/grpc/bed.c',
+      'service_fixture': ['unit/service/fixture.c', 'unit/service/fake_core.c']}
+    set_variable(name + '_lib', static_library(name, sources, include_directories: [inc, include_directories('lib')],
+      dependencies: [cmocka_dep, service_dep.partial_dependency(sources: true, compile_args: true, includes: true)]))
+  endforeach
   foreach layer, modules : layers + {'': ['backup', 'sim']}
     foreach module : modules
       if fs.exists('unit' / module / 'meson.build')

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """make check: checks formatting, layering, function and file lengths, READMEs, broken references, unused
-functions and tests that never run, and runs clang-tidy.
+functions and tests that never run, and runs ruff and clang-tidy. It also builds the fuzz targets.
 
 usage: tools/check.py --build build [--fast | --analyze]
 
---fast skips clang-tidy. --analyze (make analyze) adds its static analyzer, which takes 20 times as long as its other checks.
+--fast skips clang-tidy and the fuzz targets. --analyze (make analyze) adds its static analyzer, which takes 20 times as long as its other checks.
 """
 import argparse
 import ast
@@ -151,6 +151,24 @@ def check_headers(files):
             if 'SPDX-License-Identifier' not in (ROOT / p).open().readline()]
 
 
+def check_command(name, command):
+    """Runs a command, and shows its output only if it fails."""
+    r = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    return [f'{r.stdout[-4000:]}{name}: exited with status {r.returncode}'] if r.returncode else []
+
+
+def check_python(build, files):
+    venv = ROOT / build / 'check-venv'
+    return (check_command('installing ruff', ['tools/venv.sh', venv, 'tools/requirements.txt']) or
+            check_command('ruff', [venv / 'bin/ruff', 'check', '--no-cache', '--output-format=concise', *files]))
+
+
+def check_test_imports(files):
+    return [f'{path}:{n}: imports a test file: move the helper to test/lib' for path in files
+            for n, line in enumerate((ROOT / path).read_text().splitlines(), 1)
+            if re.match(r'\s*(from|import) (?!cairn_test)\w+_test\b', line)]
+
+
 def tidy(build, files, is_analyzing):
     # The analyzer turns -Werror off. Without it, clang would report its warnings about a gcc command line as errors.
     checks = [] if is_analyzing else ['--checks=-clang-analyzer-*', '--extra-arg=-Wno-error']
@@ -175,10 +193,12 @@ def main():
     bad = check_format(files) + check_lengths(files) + check_readmes() + check_tests() + check_mutants()
     bad += check_c_tests(files) + check_python_tests(tracked('*.py')) + check_error_parameters(files)
     bad += check_headers([f for f in files if f.startswith(('src', 'sim'))])
+    bad += check_python(args.build, tracked('*.py')) + check_test_imports(tracked('*.py'))
     for tool in ['layers', 'references', 'unused']:
         if subprocess.run([sys.executable, f'tools/{tool}.py'], cwd=ROOT).returncode != 0:
             bad.append(f'{tool}: see above')
     if not args.fast:
+        bad += check_command('building the fuzz targets', ['tools/fuzz.sh', '--build-only'])
         bad += tidy(args.build, [f for f in files if f.endswith('.c') and f.startswith(('src', 'sim'))], args.analyze)
     print('\n'.join(bad))
     print(f'check: {len(bad)} problems in {len(files)} files')

@@ -1,46 +1,39 @@
 #!/bin/sh
-# Installs the missing Debian packages that a make target needs. Prints nothing if all are installed.
-# usage: tools/deps.sh GROUP...   (build chaos cluster test test-rest nightly check bench fuzz deb dist cov docs arm64 push containers)
+# Installs the missing packages that a make target needs, on Debian, Ubuntu or Fedora. If all are installed, it prints
+# nothing and needs no privileges.
+# usage: tools/deps.sh GROUP...
+#        (build unit chaos cluster test test-rest nightly check bench fuzz deb dist cov docs arm64 push containers)
 set -eu
 
-is_installed() {
-    dpkg-query -W -f='${db:Status-Status}' "$1" 2>/dev/null | grep -qx installed
-}
-
+# Prints Debian's names. Of A|B, one is enough, and the first available one is installed.
 packages() {
     case "$1" in
     build)
-        echo "gcc meson ninja-build pkg-config libc6-dev libnghttp2-dev libuv1-dev libssl-dev" \
-            "libprotobuf-c-dev protobuf-c-compiler protobuf-compiler libyaml-dev" \
-            "libisal-dev libcrypt-dev libcmocka-dev zlib1g-dev libzstd-dev libwslay-dev"
-        # The HTTP/1 parser is http_parser, or llhttp where that is no longer packaged. Querying apt takes a second, so it
-        # is done only if neither is installed.
-        if is_installed libhttp-parser-dev; then
-            echo libhttp-parser-dev
-        elif is_installed libllhttp-dev || ! apt-cache show libhttp-parser-dev >/dev/null 2>&1; then
-            echo libllhttp-dev
-        else
-            echo libhttp-parser-dev
-        fi
+        echo "gcc meson ninja-build pkgconf libc6-dev libuv1-dev libssl-dev libprotobuf-c-dev protobuf-c-compiler" \
+            "protobuf-compiler libyaml-dev libisal-dev libcrypt-dev zlib1g-dev libzstd-dev libwslay-dev" \
+            "libhttp-parser-dev|libllhttp-dev"
         ;;
+    unit) echo "$(packages build) libcmocka-dev libnghttp2-dev" ;;
     chaos) echo "gcc libc6-dev iproute2 nftables e2fsprogs mount util-linux" ;;
     cluster) echo "python3 openssl" ;;
     # Never add etcd-server or prometheus: installing them starts a service. The tests use tools/unpack_deb.sh.
-    test) echo "python3 python3-pytest python3-websocket ca-certificates curl openssl iproute2 util-linux mount procps" ;;
-    test-rest) echo "$(packages test) $(packages chaos) $(packages check) $(packages fuzz) $(packages docs) git xz-utils zstd chromium nghttp2-client valgrind" ;;
-    nightly) echo "$(packages test-rest) $(packages dist) $(packages containers) systemd" ;;
+    test) echo "$(packages unit) python3 python3-pytest python3-websocket ca-certificates curl openssl iproute2 util-linux mount procps" ;;
+    test-rest)
+        echo "$(packages test) $(packages chaos) $(packages check) $(packages docs) git xz-utils zstd" \
+            "chromium|chromium-browser nghttp2-client valgrind"
+        ;;
+    nightly) echo "$(packages test-rest) $(packages dist) $(packages containers) systemd debootstrap" ;;
     push) echo "python3 skopeo" ;;
     # The tests unpack containerd, runc and docker-registry, so that no service starts.
     containers) echo "$(packages test) $(packages push) libseccomp2 nftables" ;;
-    check) echo "python3 clang clang-format clang-tidy" ;;
+    check) echo "$(packages fuzz) python3 python3-venv clang-format clang-tidy" ;;
     bench) echo "nghttp2-client valgrind" ;;
-    # The libFuzzer runtime must match the version that the clang package installs, which may not be the newest.
-    fuzz) echo "clang llvm $(apt-cache depends clang | sed -n 's/^ *Depends: clang-\([0-9]*\)$/libclang-rt-\1-dev/p')" ;;
+    fuzz) echo "$(packages unit) clang llvm libclang-rt-dev" ;;
     # The static build compiles wslay from its source, so it needs no libwslay-dev:arm64.
     arm64)
         echo "gcc-aarch64-linux-gnu qemu-user-static libc6-dev:arm64 libuv1-dev:arm64" \
             "libssl-dev:arm64 libprotobuf-c-dev:arm64 libyaml-dev:arm64 libcrypt-dev:arm64 zlib1g-dev:arm64" \
-            "libzstd-dev:arm64 $(packages build | grep -o 'lib[a-z-]*http[a-z-]*parser-dev\|libllhttp-dev'):arm64"
+            "libzstd-dev:arm64 libhttp-parser-dev:arm64|libllhttp-dev:arm64"
         ;;
     dist) echo cmake ca-certificates ;; # cmake builds wslay; the image has the public CAs
     deb) echo "dpkg-dev debhelper" ;;
@@ -50,39 +43,93 @@ packages() {
     esac
 }
 
-command -v dpkg-query >/dev/null 2>&1 || {
-    echo "deps.sh: no dpkg here; install the packages named in tools/deps.sh by hand" >&2
-    exit 0
+fedora_name() {
+    case "$1" in
+    chromium*) echo chromium ;;
+    clang-format | clang-tidy) echo clang-tools-extra ;;
+    iproute2) echo iproute ;;
+    libc6-dev) echo glibc-devel ;;
+    libclang-rt-dev) echo compiler-rt ;;
+    libcrypt-dev) echo libxcrypt-devel ;;
+    libhttp-parser-dev*) echo llhttp-devel ;;
+    libisal-dev) echo isa-l-devel ;;
+    libprotobuf-c-dev) echo protobuf-c-devel ;;
+    libseccomp2) echo libseccomp ;;
+    libssl-dev) echo openssl-devel ;;
+    libuv1-dev) echo libuv-devel ;;
+    libwslay-dev) echo wslay-devel ;;
+    mount) echo util-linux ;;
+    nghttp2-client) echo nghttp2 ;;
+    pkgconf) echo pkgconf-pkg-config ;;
+    procps) echo procps-ng ;;
+    python3-venv) echo python3 ;;
+    python3-websocket) echo python3-websocket-client ;;
+    xz-utils) echo xz ;;
+    zlib1g-dev) echo zlib-devel ;;
+    *-dev) echo "${1}el" ;;
+    *) echo "$1" ;;
+    esac
 }
 
-# A fresh machine has no package lists, and the apt-cache queries above need them.
-as_root=""
-[ "$(id -u)" = 0 ] || as_root="sudo"
-if ! ls /var/lib/apt/lists/*_Packages* >/dev/null 2>&1; then
-    $as_root apt-get update -qq
-fi
-
-case " $* " in
-*" arm64 "*)
-    if ! dpkg --print-foreign-architectures | grep -qx arm64; then
-        $as_root dpkg --add-architecture arm64
-        $as_root apt-get update -qq
+as_root() {
+    if [ "$(id -u)" = 0 ]; then
+        "$@"
+    elif command -v sudo >/dev/null; then
+        sudo "$@"
+    else
+        echo "deps.sh: cannot install packages without root or sudo. As root, run: tools/deps.sh $groups" >&2
+        exit 1
     fi
-    ;;
-esac
-
-missing=""
-for group in "$@"; do
-    for p in $(packages "$group"); do
-        is_installed "$p" || missing="$missing $p"
-    done
-done
-[ -n "$missing" ] || exit 0
-
-echo "installing:$missing" >&2
-install() {
-    # shellcheck disable=SC2086
-    $as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
-        -o Dpkg::Use-Pty=0 $missing >/dev/null
 }
-install || { $as_root apt-get update -qq && install; }
+
+alternatives() {
+    echo "$1" | tr '|' ' '
+}
+
+# shellcheck disable=SC2046,SC2086 # lists of packages are split into words
+apt_install() {
+    missing=""
+    for p in $wanted; do
+        dpkg-query -W -f='${db:Status-Status}\n' $(alternatives "$p") 2>/dev/null | grep -qx installed || missing="$missing $p"
+    done
+    [ -n "$missing" ] || return 0
+    echo "installing:$missing" >&2
+    case "$missing" in *:arm64*) as_root dpkg --add-architecture arm64 ;; esac
+    as_root apt-get update -qq || true # one unreachable source does not matter
+    names=""
+    for p in $missing; do
+        for name in $(alternatives "$p"); do
+            ! apt-cache policy "$name" | grep -q 'Candidate: [0-9]' || break
+        done
+        names="$names $name"
+    done
+    as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends -o Dpkg::Use-Pty=0 $names >/dev/null
+}
+
+# shellcheck disable=SC2086
+dnf_install() {
+    missing=""
+    for p in $wanted; do
+        p=$(fedora_name "$p")
+        rpm -q --quiet --whatprovides "$p" || missing="$missing $p"
+    done
+    [ -n "$missing" ] || return 0
+    echo "installing:$missing" >&2
+    as_root dnf install -y -q $missing
+}
+
+export LC_ALL=C
+groups=$*
+wanted=""
+for group in $groups; do
+    wanted="$wanted $(packages "$group")"
+done
+wanted=$(echo "$wanted" | tr ' ' '\n' | sort -u)
+
+if command -v apt-get >/dev/null; then
+    apt_install
+elif command -v dnf >/dev/null; then
+    dnf_install
+else
+    echo "deps.sh: this system has neither apt nor dnf; install the equivalents of the packages in tools/deps.sh by hand" >&2
+fi

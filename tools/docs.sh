@@ -10,20 +10,7 @@ build=$(realpath "$1")
 command=$2
 shift 2
 venv=$build/docs-venv
-
-cannot_run() {
-    echo "cannot install MkDocs: $1" >&2
-    exit 77
-}
-
-# The copy of the requirements is made last, so that an interrupted installation is repeated.
-if ! cmp -s docs/requirements.txt "$venv/requirements.txt"; then
-    echo "installing MkDocs into $venv" >&2
-    python3 -m venv --clear "$venv" || cannot_run "python3 -m venv failed. Install the package python3-venv."
-    "$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile --retries 2 -r docs/requirements.txt ||
-        cannot_run "pip could not install docs/requirements.txt. Check the access to PyPI."
-    cp docs/requirements.txt "$venv/requirements.txt"
-fi
+tools/venv.sh "$venv" docs/requirements.txt
 
 export NO_MKDOCS_2_WARNING=1 # a banner about MkDocs Material's successor
 if [ "$command" = serve ]; then

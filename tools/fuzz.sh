@@ -20,7 +20,7 @@ fi
 rm -f "$probe"
 if [ ! -f build-fuzz/build.ninja ]; then
     CC=clang meson setup build-fuzz -Dfuzz=true -Dtests=false -Db_sanitize=address,undefined \
-        -Db_lundef=false >build-fuzz.log 2>&1 || { tail -5 build-fuzz.log; rm -f build-fuzz.log
+        -Db_lundef=false ${CI:+-Dwerror=true} >build-fuzz.log 2>&1 || { tail -5 build-fuzz.log; rm -f build-fuzz.log
         echo "the fuzz build cannot be set up here (clang runtime missing?)"; exit 77; }
     rm -f build-fuzz.log
 fi

@@ -28,11 +28,12 @@ from test_results import ROOT, Result
 SETS = {
     'test': ['unit', 'seeds', 'e2e-basic'],
     'rest': ['e2e', 'etcd', 'sim', 'commit-seeds', 'crash', 'check', 'tsan', 'asan-server', 'fuzz'],
-    'nightly': ['e2e-nightly', 'interop', 'asan', 'tsan-unit', 'analyze', 'package', 'containers', 'systemd',
+    'nightly': ['e2e-nightly', 'interop', 'asan', 'tsan-unit', 'analyze', 'package', 'debian-testing', 'containers', 'systemd',
                 'corruption', 'backup-model', 'conformance', 'chaos', 'sim-join', 'sim-standby', 'sim-mutants'],
 }
 # The end-to-end tests most likely to catch a regression that clients would see. They need neither Go nor a browser.
 BASIC = [f'test/e2e/{name}_test.py' for name in ('kubernetes_runbook', 'single_member', 'watch', 'lease', 'flags')]
+DEBIAN_TESTING = 'test/package/debian_testing_test.py'
 # These files take 20 to 40 minutes each, mostly waiting. They start first, so that the others run in the meantime.
 SLOWEST = [f'test/interop/{name}_test.py' for name in ('side_by_side', 'mixed', 'diff_watch', 'standby_etcd')]
 # Timeouts detect hangs. They are generous, because no test measures speed.
@@ -234,6 +235,11 @@ def commit_seeds(r):
     return result
 
 
+def check(r):
+    r.stop_prebuild()
+    return r.make('check', 2 * HANG_S)
+
+
 def tsan(r):
     r.stop_prebuild()
     r.prepare('tsan-programs')
@@ -280,7 +286,7 @@ SUITES = {
     'sim': ('simulator seeds 51 to 200, all scenarios, determinism, 100 wipes with --join, a standby', lambda r: r.meson('sim')),
     'commit-seeds': ('simulator seeds derived from the commit', commit_seeds),
     'crash': ('crash consistency tests', lambda r: r.meson('crash')),
-    'check': ('make check', lambda r: r.make('check', HANG_S)),
+    'check': ('make check', check),
     'tsan': ('a server under mixed load, with ThreadSanitizer', tsan),
     'asan-server': ('legal but unusual clients against a member and the proxies, with ASan and UBSan', asan_server),
     'fuzz': ('each fuzz target for 2 s, with ASan and UBSan', fuzz),
@@ -292,7 +298,9 @@ SUITES = {
     'tsan-unit': ('unit tests with ThreadSanitizer', tsan_unit),
     'analyze': ("clang-tidy's static analyzer", lambda r: r.make('analyze')),
     'package': ('Debian packages, static programs, container image',
-                lambda r: r.pytest(['test/package'], timeout_s=NIGHTLY_HANG_S)),
+                lambda r: r.pytest(['test/package', f'--ignore={DEBIAN_TESTING}'], timeout_s=NIGHTLY_HANG_S)),
+    'debian-testing': ('make run and make test for an ordinary user on a fresh Debian testing',
+                       lambda r: r.pytest([DEBIAN_TESTING], timeout_s=NIGHTLY_HANG_S)),
     'containers': ('the images under a kubelet and containerd: kubeadm, Talos, RKE2, the etcd operator, Compose, Helm',
                    lambda r: r.pytest(['test/containers'], timeout_s=NIGHTLY_HANG_S)),
     'systemd': ('the how-to pages on machines booted with systemd', systemd),

@@ -531,7 +531,7 @@ def main():
     tree.mkdir(parents=True, exist_ok=True)
     copy_tree(tree)
     if not (tree / 'build' / 'build.ninja').exists():
-        code, text = run(['meson', 'setup', 'build', '-Dwerror=false'], tree)
+        code, text = run(['meson', 'setup', 'build'], tree)
         if code != 0:
             raise SystemExit(text)
     for program in ('simulator', 'self_replace', 'standby'):

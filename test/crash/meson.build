@@ -13,25 +13,25 @@ foreach group : ['basic', 'files', 'compact', 'misc', 'double', 'mutants', 'cut'
   test('crash-' + group, member_crash, args: group, suite: 'crash', timeout: 900)
 endforeach
 
-install_crash = executable('install_crash', 'install_crash.c', '../lib/cluster_fixture.c',
+install_crash = executable('install_crash', 'install_crash.c', link_whole: cluster_fixture_lib,
   include_directories: crash_test_inc, dependencies: [crash_dep, driver_dep, restore_dep])
 foreach group : ['once', 'again', 'cut']
   test('crash-install-' + group, install_crash, args: group, suite: 'crash', timeout: 900)
 endforeach
 
-restore_crash = executable('restore_crash', 'restore_crash.c', '../lib/member_fixture.c',
+restore_crash = executable('restore_crash', 'restore_crash.c', link_whole: member_fixture_lib,
   include_directories: crash_test_inc, dependencies: [crash_dep, node_dep, restore_dep])
 foreach group : ['new', 'volumes', 'cut', 'errors', 'alarms']
   test('crash-restore-' + group, restore_crash, args: group, suite: 'crash', timeout: 300)
 endforeach
 
-staging_crash = executable('staging_crash', 'staging_crash.c', '../lib/member_fixture.c',
+staging_crash = executable('staging_crash', 'staging_crash.c', link_whole: member_fixture_lib,
   include_directories: crash_test_inc, dependencies: [crash_dep, node_dep, restore_dep])
 foreach group : ['inside', 'outside', 'cut']
   test('crash-staging-' + group, staging_crash, args: group, suite: 'crash', timeout: 300)
 endforeach
 
-standby_switch_crash = executable('standby_switch_crash', 'standby_switch_crash.c', '../lib/member_fixture.c',
+standby_switch_crash = executable('standby_switch_crash', 'standby_switch_crash.c', link_whole: member_fixture_lib,
   include_directories: crash_test_inc, dependencies: [crash_dep, standby_dep])
 foreach group : ['planned', 'forced', 'reseed', 'cut', 'double']
   test('crash-standby-switch-' + group, standby_switch_crash, args: group, suite: 'crash', timeout: 300)

@@ -16,7 +16,7 @@
 
 #define COUNT(a) (sizeof(a) / sizeof((a)[0]))
 
-static const uint8_t SALT[AUTH_SALT_BYTES] = "0123456789abcdef";
+static const uint8_t SALT[] = "0123456789abcdef";
 
 static void test_go_hashes_verify(void **state)
 {
@@ -50,7 +50,7 @@ static void test_round_trip(void **state)
         memset(text, 0xf0 + (int)len % 16, sizeof(text));
         assert_int_equal(auth_password_hash(slice_make(text, len), 4, SALT, hash), 0);
         char setting[CRYPT_GENSALT_OUTPUT_SIZE];
-        assert_non_null(crypt_gensalt_rn("$2a$", 4, (const char *)SALT, sizeof(SALT), setting,
+        assert_non_null(crypt_gensalt_rn("$2a$", 4, (const char *)SALT, AUTH_SALT_BYTES, setting,
                                          (int)sizeof(setting)));
         assert_int_equal(strlen(setting), 29);
         assert_memory_equal(hash, setting, 29);

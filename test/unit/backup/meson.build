@@ -5,7 +5,7 @@ foreach name : ['object_name', 'time_marks', 'object_format', 'restore_plan', 'd
     include_directories: inc, dependencies: [backup_deps, sim_dep, cmocka_dep]),
     protocol: 'exitcode', suite: 'unit', timeout: 120)
 endforeach
-test('backup_uploader', executable('backup_uploader_test', 'uploader_test.c', '../../lib/member_fixture.c',
+test('backup_uploader', executable('backup_uploader_test', 'uploader_test.c', link_whole: member_fixture_lib,
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [node_dep, backup_recovery_dep, bucket_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
@@ -13,19 +13,18 @@ test('backup_restored_cluster', executable('backup_restored_cluster_test', 'rest
   include_directories: inc, dependencies: [backup_deps, bucket_dep, cmocka_dep]), suite: 'unit', timeout: 120)
 test('backup_prune', executable('backup_prune_test', 'prune_test.c', '../objstore/bed.c',
   include_directories: inc, dependencies: [backup_deps, bucket_dep, cmocka_dep]), suite: 'unit')
-test('backup_cms', executable('backup_cms_test', 'cms_test.c', '../../lib/certs.c', '../../lib/memfs.c',
+test('backup_cms', executable('backup_cms_test', 'cms_test.c', link_whole: [certs_lib, memfs_lib],
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [backup_deps, crypto_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit', timeout: 120)
-test('backup_verify', executable('backup_verify_test', 'verify_test.c', '../../lib/member_fixture.c',
+test('backup_verify', executable('backup_verify_test', 'verify_test.c', link_whole: member_fixture_lib,
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [node_dep, backup_recovery_dep, bucket_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
-test('backup_model', executable('backup_model_test', 'model_test.c', 'model_world.c', 'model_copy.c',
-  '../../lib/member_fixture.c', '../../lib/certs.c', '../../lib/memfs.c',
+test('backup_model', executable('backup_model_test', 'model_test.c', 'model_world.c', 'model_copy.c', link_whole: [member_fixture_lib, certs_lib, memfs_lib],
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [node_dep, backup_recovery_dep, bucket_dep, crypto_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
-test('backup_seal', executable('backup_seal_test', 'seal_test.c', '../../lib/certs.c', '../../lib/memfs.c',
+test('backup_seal', executable('backup_seal_test', 'seal_test.c', link_whole: [certs_lib, memfs_lib],
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [backup_deps, crypto_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit', timeout: 120)
 test('backup_golden', executable('backup_golden_test', 'golden_test.c', '../../lib/script.c',

@@ -4,5 +4,5 @@ foreach name : ['doctor', 'top', 'error_hints', 'txn', 'undo', 'watch_req']
       include_directories: inc, dependencies: [ctl_pure_dep, cmocka_dep]), suite: 'unit')
 endforeach
 
-test('ctl_sleep', executable('ctl_sleep_test', 'sleep_test.c', '../net/fake_env.c',
+test('ctl_sleep', executable('ctl_sleep_test', 'sleep_test.c', link_whole: fake_env_lib,
     include_directories: inc, dependencies: [ctl_dep, cmocka_dep]), suite: 'unit')

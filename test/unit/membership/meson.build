@@ -1,6 +1,6 @@
 foreach name : ['member', 'initial_cluster', 'bootstrap', 'v2store', 'peer_body', 'version', 'join', 'join_list',
     'replay']
-  test('member_' + name, executable('member_' + name + '_test', name + '_test.c',
-      files('../../lib/fakedb.c'), include_directories: [inc, include_directories('../../lib')],
+  test('member_' + name, executable('member_' + name + '_test', name + '_test.c', link_whole: fakedb_lib,
+      include_directories: [inc, include_directories('../../lib')],
       dependencies: [membership_dep, cmocka_dep]), suite: 'unit')
 endforeach

@@ -12,12 +12,10 @@ foreach name : ['keyindex', 'keytree', 'store', 'range_plan', 'hash', 'txn_check
     protocol: 'exitcode', suite: 'unit')
 endforeach
 test('mvcc_index_file', executable('mvcc_index_file_test', 'index_file_test.c',
-  meson.project_source_root() / 'test/lib/memfs.c',
-  objects: mvcc_test_lib.extract_all_objects(recursive: false),
+  objects: mvcc_test_lib.extract_all_objects(recursive: false), link_whole: memfs_lib,
   include_directories: [include_directories('../..'), include_directories('../../lib')],
   dependencies: [mvcc_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit')
-test('mvcc_db_read', executable('mvcc_db_read_test', 'db_read_test.c',
-  meson.project_source_root() / 'test/lib/memfs.c',
+test('mvcc_db_read', executable('mvcc_db_read_test', 'db_read_test.c', link_whole: memfs_lib,
   include_directories: [include_directories('../..'), include_directories('../../lib')],
   dependencies: [mvcc_dep, os_dep, cmocka_dep]),
   env: ['BOLT_TEST_DATA=' + meson.project_source_root() / 'test/data/bolt'],

@@ -54,7 +54,7 @@ static void blocking_iteration(void *arg)
     os_loop_stop(env);
 }
 
-static void stop(void *arg)
+static void loop_stop(void *arg)
 {
     os_loop_stop(arg);
 }
@@ -73,7 +73,7 @@ static struct env *run_after_polls(unsigned polls, void (*iteration)(void *arg))
     env->exec->ops->defer(env->exec, iteration, env);
     os_loop_run(env);
     /* the iteration is recorded before the next one sleeps */
-    env->exec->ops->defer(env->exec, stop, env);
+    env->exec->ops->defer(env->exec, loop_stop, env);
     os_loop_run(env);
     return env;
 }

@@ -236,7 +236,8 @@ static void strip_details(struct buf *text)
     static const char *const starts[] = {" (possibly because of", ": DNS name ", ": IP address ",
                                          ": email address ", ": URI "};
     for (size_t i = 0; i < ARRAY_LEN(starts); i++) {
-        char *from = strstr(buf_cstr(text), starts[i]);
+        (void)buf_cstr(text);
+        char *from = strstr((char *)text->data, starts[i]);
         if (from != NULL) {
             const char *rest = strstr(from, " | ") != NULL ? strstr(from, " | ") : "";
             memmove(from, rest, strlen(rest) + 1);
