@@ -30,6 +30,9 @@ static bool is_caught_up(const struct run_slot *transferee, raft_index committed
 
 void shutdown_begin(struct run_slot *s)
 {
+    if (node_stage(s->member->node) >= NODE_DRAINING) { /* a repeated stop has no effect */
+        return;
+    }
     const struct core *c = slot_core(s);
     struct core_status st;
     core_status(c, &st);
