@@ -32,6 +32,7 @@ class Client:
 
     def __init__(self, port, window=65535, timeout=30, tls=False):
         self.sock = socket.create_connection(('127.0.0.1', port), timeout=timeout)
+        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls:
             self.sock = tls_context(None if tls is True else tls).wrap_socket(self.sock)
         self.next_id = 1
