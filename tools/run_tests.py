@@ -34,8 +34,12 @@ SETS = {
 # The end-to-end tests most likely to catch a regression that clients would see. They need neither Go nor a browser.
 BASIC = [f'test/e2e/{name}_test.py' for name in ('kubernetes_runbook', 'single_member', 'watch', 'lease', 'flags')]
 DEBIAN_TESTING = 'test/package/debian_testing_test.py'
-# These files take 20 to 40 minutes each, mostly waiting. They start first, so that the others run in the meantime.
-SLOWEST = [f'test/interop/{name}_test.py' for name in ('side_by_side', 'mixed', 'diff_watch', 'standby_etcd')]
+# These files take longest, mostly waiting. They start first, so that the others run in the meantime.
+SLOWEST = [*(f'test/interop/{name}_test.py' for name in ('side_by_side', 'cluster_side_by_side', 'mixed', 'diff_watch', 'standby_etcd')),
+           *(f'test/e2e/{name}_test.py' for name in ('restore_guard', 'self_replace', 'standby', 'systemd'))]
+# These suites only compute, so they use the CPU time that the end-to-end tests leave. Their timeouts allow for that.
+BACKGROUND = ['sim', 'crash']
+BACKGROUND_SLOWDOWN = 10
 # Timeouts detect hangs. They are generous, because no test measures speed.
 HANG_S = 900
 NIGHTLY_HANG_S = 6 * 3600
@@ -112,7 +116,7 @@ class Runner:
         self.build = build
         self.directory = ROOT / build / 'test-results'
         self.suite = ''
-        self.prebuild = None
+        self.prebuild = self.background = None
 
     def path(self, name, suffix):
         return self.directory / self.suite / (name.replace('/', '-').replace(' ', '-') + suffix)
@@ -157,15 +161,22 @@ class Runner:
         if self.make(target, 2 * HANG_S).failed:
             raise RuntimeError(f'make {target} failed')
 
-    def start_prebuild(self):
-        """Builds the programs of the suites tsan, asan-server and fuzz with the CPU time that earlier suites leave unused.
+    def start_when_idle(self, name, command):
+        return Process(Job(name, ['chrt', '--idle', '0', *command], None), self.directory / f'{name}.log')
+
+    def start_background(self):
+        """Starts the BACKGROUND suites, and builds the programs of the suites tsan, asan-server and fuzz.
 
         Those suites repeat the make command, so the result of this one does not matter.
         """
-        targets = ['tsan-programs', 'asan-server-programs', 'fuzz-programs']
-        command = ['chrt', '--idle', '0', *self.make_command('-k', *targets)]
-        if shutil.which('chrt'):
-            self.prebuild = Process(Job('prebuild', command, None), self.directory / 'prebuild.log')
+        self.background = self.start_when_idle('background', [sys.executable, sys.argv[0], '--build', self.build, '--only', ','.join(BACKGROUND)])
+        self.prebuild = self.start_when_idle('prebuild', self.make_command('-k', 'tsan-programs', 'asan-server-programs', 'fuzz-programs'))
+
+    def finish_background(self):
+        """Waits for the BACKGROUND suites, which save their own results, and prints their output."""
+        print(f'== waiting for {" and ".join(BACKGROUND)}', flush=True)
+        self.background.process.wait()
+        print(self.background.output().rstrip().rpartition('\n')[0], flush=True)  # without the total
 
     def stop_prebuild(self):
         if self.prebuild is not None:
@@ -283,9 +294,10 @@ SUITES = {
     'e2e-basic': ('the most important end-to-end tests', lambda r: r.pytest(BASIC, 'not nightly', parallel=4)),
     'e2e': ('the other end-to-end tests', e2e),
     'etcd': ("etcd 3.7 side by side, in mixed clusters and on Cairn's files; the files of Debian's etcd", etcd),
-    'sim': ('simulator seeds 51 to 200, all scenarios, determinism, 100 wipes with --join, a standby', lambda r: r.meson('sim')),
+    'sim': ('simulator seeds 51 to 200, all scenarios, determinism, 100 wipes with --join, a standby',
+            lambda r: r.meson('sim', slowdown=BACKGROUND_SLOWDOWN)),
     'commit-seeds': ('simulator seeds derived from the commit', commit_seeds),
-    'crash': ('crash consistency tests', lambda r: r.meson('crash')),
+    'crash': ('crash consistency tests', lambda r: r.meson('crash', slowdown=BACKGROUND_SLOWDOWN)),
     'check': ('make check', check),
     'tsan': ('a server under mixed load, with ThreadSanitizer', tsan),
     'asan-server': ('legal but unusual clients against a member and the proxies, with ASan and UBSan', asan_server),
@@ -325,12 +337,17 @@ def run_suites(runner, names):
         (runner.directory / f'{name}.json').unlink(missing_ok=True)
     names = [name for name in names if name not in omitted]
     try:
-        if {'e2e', 'tsan', 'fuzz'} <= set(names):
-            runner.start_prebuild()
+        if {'e2e', 'tsan', 'fuzz', *BACKGROUND} <= set(names) and shutil.which('chrt'):
+            runner.start_background()
+            names = [name for name in names if name not in BACKGROUND]
         for name in names:
             runner.run_suite(name, SUITES[name][1])
+        if runner.background is not None:
+            runner.finish_background()
     finally:
         runner.stop_prebuild()
+        if runner.background is not None:
+            runner.background.stop()
 
 
 def main():
