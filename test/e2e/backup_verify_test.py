@@ -46,6 +46,24 @@ def test_automatic_verification_and_corrupt_segment(t):
     assert list(repository.glob('*/check/*-differs'))
 
 
+def test_blocked_verification_is_repeated_when_the_cause_is_removed(t):
+    repository = t.dir / 'store'
+    s = t.server().start()
+    s.stop()
+    s.args += ['--backup-to', f'file://{repository}', '--backup-interval', '1s']
+    s.start()
+    obstacle = s.data_dir / 'member/snap/tmp.check'
+    obstacle.mkdir()
+    repository.mkdir()
+    s.ctl('put', 'a', '1')
+
+    def is_blocked():
+        return re.search(r'^cairn_backup_problems{problem="verification-blocked".*} 1$', s.get('/metrics')[1], re.M)
+    s.until('the warning', is_blocked, 2 * HANG_S)
+    obstacle.rmdir()
+    s.until('a result', lambda: list(repository.glob('*/check/*-equal')) and not is_blocked(), 2 * HANG_S)
+
+
 def test_without_the_key_only_checksums_are_verified(t):
     crt, key = key_pair(t, 'safe', ['rsa:2048'])
     repository = t.dir / 'store'

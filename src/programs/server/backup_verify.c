@@ -18,7 +18,9 @@
 #include "server/internal.h"
 #include "server/server.h"
 
-enum { POLL_MS = 1000, RETRY_MS = 3600000, VARIABLES = 5 };
+enum { POLL_MS = 1000, VARIABLES = 5 };
+/* The pause after a failure doubles. A short outage must not leave a warning for long. */
+enum { RETRY_MIN_MS = 10000, RETRY_MAX_MS = 3600000 };
 
 static void start_child(struct server_verifier *c);
 
@@ -61,7 +63,8 @@ static void on_timer(struct env_timer *t)
                  LOG_STR("status", buf_cstr(&text)));
         buf_deinit(&text);
     } else if (status.code != 0) { /* the child has logged the reason */
-        arm(c, RETRY_MS);
+        arm(c, c->retry_ms);
+        c->retry_ms = u64_min(2 * c->retry_ms, RETRY_MAX_MS);
     }
     node_verification_ended(c->member, problem_of(&status));
 }
@@ -123,6 +126,7 @@ void server_verifier_start(void *arg, const char *timeline)
     c->env = c->config->env;
     c->member = s->member;
     c->timer.fire = on_timer;
+    c->retry_ms = RETRY_MIN_MS;
     (void)snprintf(c->timeline, sizeof(c->timeline), "%s", timeline);
     start_child(c);
 }

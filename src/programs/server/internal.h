@@ -50,7 +50,8 @@ struct server_verifier {
     const struct node_config *config;
     struct node *member;
     struct env_timer timer;
-    int pid; /* 0: no child is running */
+    uint64_t retry_ms; /* the pause after the next failure */
+    int pid;           /* 0: no child is running */
     char *file;
     char timeline[BACKUP_NAME_BYTES];
 };
