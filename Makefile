@@ -22,6 +22,8 @@ HOURS ?= 1
 MESON_OPTS ?=
 ETCD_NAMES ?= yes
 ARCH ?=
+# The system's Python has the packages that tools/deps.sh installs. Another one may come first on PATH.
+PYTHON ?= $(firstword $(wildcard /usr/bin/python3) python3)
 
 WERROR = $(if $(CI),true,false)
 SETUP = meson setup -Dwerror=$(WERROR)
@@ -172,13 +174,14 @@ backup-model: with-tests
 
 ## swarm          measure a well-behaved client's latency among abusive clients (ARGS="--minutes 10 --seed 7 --how certificates")
 swarm: all
-	@tools/deps.sh build cluster
-	@python3 test/bench/abuse_soak.py --build $(BUILD) $(ARGS)
+	@tools/deps.sh build clients
+	@$(PYTHON) test/bench/abuse_soak.py --build $(BUILD) $(ARGS)
 
 ## pki-soak       renew 30 s certificates 100 times and rotate the CAs under load, in 12 minutes (ARGS="--renewals 12 --validity 15")
 .PHONY: pki-soak
 pki-soak: programs
-	@python3 test/bench/pki_soak.py --build $(BUILD) $(ARGS)
+	@tools/deps.sh clients
+	@$(PYTHON) test/bench/pki_soak.py --build $(BUILD) $(ARGS)
 
 ### Sanitizers, fuzzing and coverage
 
@@ -224,32 +227,33 @@ cov-sim:
 ## bench          compare throughput, latency, CPU and memory with etcd, in alternating runs (ARGS=--quick)
 bench: all whole
 	@tools/deps.sh build bench
-	@python3 test/bench/bench.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
+	@$(PYTHON) test/bench/bench.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
 
 ## instructions   count the server's instructions per put, get and transaction, by module (ARGS="--against OLD/bin/cairn")
 instructions: all
 	@tools/deps.sh build bench
-	@python3 test/bench/instructions.py --build $(BUILD) $(ARGS)
+	@$(PYTHON) test/bench/instructions.py --build $(BUILD) $(ARGS)
 
 ## size           measure startup, memory and maintenance with 1, 10 and 100 million keys and with 30 and 100 GB (ARGS="--sizes 1M,10M")
 size: all whole
 	@tools/deps.sh build bench
-	@python3 test/bench/large_store.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
+	@$(PYTHON) test/bench/large_store.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
 
 ## sustained      run 13,000 updates/s on three members for 30 minutes, with watchers, a backup and a replacement (ARGS="--rate 9000")
 .PHONY: sustained
 sustained: all whole
-	@python3 test/bench/sustained_load.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
+	@tools/deps.sh bench
+	@$(PYTHON) test/bench/sustained_load.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
 
 ## failover       compare with etcd how clients are affected when the leader is killed, partitioned, stopped or moved (ARGS="--runs 50")
 failover: all
-	@tools/deps.sh build cluster
-	@python3 test/bench/bench_failover.py --build $(BUILD) $(ARGS)
+	@tools/deps.sh build clients
+	@$(PYTHON) test/bench/bench_failover.py --build $(BUILD) $(ARGS)
 
 ## drill          disaster recovery drill: measure data loss (RPO) and recovery time (RTO) (ARGS="--runs 50 --jobs 10", --mib 2048)
 drill: all
-	@tools/deps.sh build cluster
-	@python3 test/bench/recovery_drill.py --build $(BUILD) $(ARGS)
+	@tools/deps.sh build clients
+	@$(PYTHON) test/bench/recovery_drill.py --build $(BUILD) $(ARGS)
 
 ### Documentation
 

@@ -5,6 +5,7 @@ import re
 import pytest
 
 import cairn_test
+import grpc_client
 
 
 def pytest_addoption(parser):
@@ -49,5 +50,6 @@ def t(request, build):
     yield test
     keep = request.config.getoption('--keep') and getattr(request.node, 'has_failed', False)
     test.close(keep)
+    grpc_client.close_clients()
     if keep:
         print(f'kept the files in {test.dir}')

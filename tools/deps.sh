@@ -2,7 +2,7 @@
 # Installs the missing packages that a make target needs, on Debian, Ubuntu or Fedora. If all are installed, it prints
 # nothing and needs no privileges.
 # usage: tools/deps.sh GROUP...
-#        (build unit chaos cluster test test-rest nightly check bench fuzz deb dist cov docs arm64 push containers)
+#        (build unit chaos cluster clients test test-rest nightly check bench fuzz deb dist cov docs arm64 push containers)
 set -eu
 
 # Prints Debian's names. Of A|B, one is enough, and the first available one is installed.
@@ -16,8 +16,9 @@ packages() {
     unit) echo "$(packages build) libcmocka-dev libnghttp2-dev" ;;
     chaos) echo "gcc libc6-dev iproute2 nftables e2fsprogs mount util-linux" ;;
     cluster) echo "python3 openssl" ;;
+    clients) echo "$(packages cluster) python3-grpcio python3-protobuf python3-hpack protobuf-compiler" ;;
     # Never add etcd-server or prometheus: installing them starts a service. The tests use tools/unpack_deb.sh.
-    test) echo "$(packages unit) python3 python3-pytest python3-websocket ca-certificates curl openssl iproute2 util-linux mount procps" ;;
+    test) echo "$(packages unit) $(packages clients) python3-pytest python3-websocket ca-certificates curl iproute2 util-linux mount procps" ;;
     test-rest)
         echo "$(packages test) $(packages chaos) $(packages check) $(packages docs) git xz-utils zstd" \
             "chromium|chromium-browser nghttp2-client valgrind"
@@ -27,7 +28,7 @@ packages() {
     # The tests unpack containerd, runc and docker-registry, so that no service starts.
     containers) echo "$(packages test) $(packages push) libseccomp2 nftables" ;;
     check) echo "$(packages fuzz) python3 python3-venv clang-format clang-tidy" ;;
-    bench) echo "nghttp2-client valgrind" ;;
+    bench) echo "$(packages clients) nghttp2-client valgrind" ;;
     fuzz) echo "$(packages unit) clang llvm libclang-rt-dev" ;;
     # The static build compiles wslay from its source, so it needs no libwslay-dev:arm64.
     arm64)

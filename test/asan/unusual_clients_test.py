@@ -10,7 +10,7 @@ import contextlib
 
 import pytest
 
-from requests_raw import KV, message, op_put, txn
+from api import KV, op_put, txn
 from unusual_clients import (
     KEEP_ALIVE,
     PUT,
@@ -30,7 +30,6 @@ from unusual_clients import (
     watch_request,
 )
 from unusual_transport import TLS12, TLS13, Quirks
-from watch_stream import fields
 
 LARGE, SMALL = 100_000, 300
 # name: (quirks, the size of the largest value). Clients that transfer single bytes get small values.
@@ -68,19 +67,18 @@ def sanitizer_options(monkeypatch):
 def fill(d, largest):
     """Writes values of many sizes in one revision, so that a watch gets them in one response. Returns the revision."""
     values = [value_of(i, largest // divisor) for i, divisor in enumerate([1, 300, 1, 7, 100, 2, 30, 1])]
-    response = d.direct.request(KV + 'Txn', txn(success=[op_put(b'data/%d' % i, v) for i, v in enumerate(values)]))
+    response = d.direct.call(KV + 'Txn', txn(success=[op_put(b'data/%d' % i, v) for i, v in enumerate(values)]))
     assert stored_values(d, *ALL_DATA) == values
-    return dict(fields(dict(fields(response))[1]))[3]
+    return response.header.revision
 
 
 def grant_leases(d):
     for lease in LEASES:
-        d.direct.request('/etcdserverpb.Lease/LeaseGrant', message((1, 3600 + lease), (2, lease)))
+        d.direct.grant(3600 + lease, lease)
 
 
 def stored_values(d, key, end=b''):
-    response = d.direct.request(RANGE.grpc, range_request(key, end)[0])
-    return [dict(fields(kv))[5] for number, kv in fields(response) if number == 2]
+    return [kv.value for kv in d.direct.call(RANGE.grpc, key=key, range_end=end).kvs]
 
 
 def call(client, method, requests, count):

@@ -21,7 +21,6 @@ import pathlib
 import re
 import shutil
 import statistics
-import struct
 import subprocess
 import sys
 import threading
@@ -38,10 +37,11 @@ import bench_space
 import bench_standby
 import bench_usage
 import bench_watch
+import h2raw
 import reference
+from api import pb
 from cairn_test import Test
 from cluster import Cluster
-from h2client import field
 
 HANG_S = 600
 SMALL_KEYS = 10_000
@@ -233,10 +233,10 @@ class Bench:
 
     def run_h2load(self, row, server):
         """Returns a function that runs h2load, which supports only one key and a fixed number of requests."""
-        method, message = ('Put', field(1, b'bench') + field(2, b'v' * row.value)) \
-            if row.load == 'put' else ('Range', field(1, b'bench'))
+        method, message = ('Put', pb.PutRequest(key=b'bench', value=b'v' * row.value)) \
+            if row.load == 'put' else ('Range', pb.RangeRequest(key=b'bench'))
         body, log = self.t.dir / 'body.bin', self.t.dir / 'h2load.log'
-        body.write_bytes(b'\0' + struct.pack('>I', len(message)) + message)
+        body.write_bytes(h2raw.message(message))
         n = int(self.args.secs * (40_000 if row.connections > 1 else 2_000))
 
         def run():

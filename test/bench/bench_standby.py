@@ -8,8 +8,8 @@ import subprocess
 import threading
 import time
 
-from requests_raw import KV, Caller, message
-from watch_stream import fields
+from api import KV
+from grpc_client import Client
 
 ROW = 'standby: lag, and CPU of the source'
 SECS, POLL_S, LAG_GOAL_MS = 10, 0.01, 1000
@@ -26,13 +26,13 @@ class Revisions(threading.Thread):
 
     def __init__(self, server):
         super().__init__(daemon=True)
-        self.caller, self.samples, self.last = Caller(server.client_port), [], None
+        self.caller, self.samples, self.last = Client(server.client_port), [], None
         self.start()
 
     def run(self):
         while self.last is None or self.samples[-1][1] < self.last:
-            response = self.caller.request(KV + 'Range', message((1, b'x'), (7, 1)))
-            self.samples.append((time.monotonic(), dict(fields(dict(fields(response))[1]))[3]))
+            response = self.caller.call(KV + 'Range', key=b'x', serializable=True)
+            self.samples.append((time.monotonic(), response.header.revision))
             time.sleep(POLL_S)
 
     def stop(self, revision):

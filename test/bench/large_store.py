@@ -13,6 +13,7 @@ GB of pages to scan, move or check, but uses little disk space. The size `30G` h
 as Kubernetes writes them.
 """
 import argparse
+import contextlib
 import dataclasses
 import os
 import pathlib
@@ -23,16 +24,16 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'lib'))
 sys.path.insert(0, str(HERE.parent / 'interop'))
-import h2client
+import h2raw
 import large_store_operations
 import reference
+from api import pb
 from bench import cpu_s
 from cairn_test import ROOT, Test, free_port
 
 MIB = 1 << 20
 GIB = 1 << 30
 ARGS = ['--quota-backend-bytes', str(200 << 30), '--log-level', 'warn']
-READ = h2client.field(1, b'none')
 PREFIX = '/registry/pods/some-namespace/some-'
 FILL_S = INDEX_S = 7200  # timeouts for writing the largest database and its index file
 PUTS = 20000
@@ -112,11 +113,10 @@ def resource_usage(pid):
 def read_once(port):
     """Tries a linearizable read of a missing key. Returns False if the server is not serving yet."""
     try:
-        c = h2client.Client(port, timeout=600)
-        got = c.drain(c.call('/etcdserverpb.KV/Range', READ))
-        c.close()
-        return got > 0
-    except (OSError, EOFError):
+        with contextlib.closing(h2raw.Peer(port)) as p:
+            p.s.settimeout(600)
+            return p.wait(p.call(pb.RangeRequest(key=b'none'))).data_bytes > 0
+    except OSError:
         return False
 
 

@@ -10,7 +10,8 @@ import shutil
 import subprocess
 import time
 
-import h2client
+import h2raw
+from api import MAINTENANCE
 from bench import cpu_of, peak_reset, revision, status_mib
 from bench_space import BUSY_STALLS, STALLS
 from bench_watch import metric
@@ -76,10 +77,8 @@ class Work:
         self.run.load(self.server, '--op', 'put', '--prefix', 'large/', '--value', LARGE_VALUE, '--streams', 1, '--count', LARGE_PUTS)
 
     def put_during_snapshot(self):
-        reader = h2client.Client(self.server.client_port)
-        stream = reader.call('/etcdserverpb.Maintenance/Snapshot', b'')
-        # then stop reading, so that flow control stalls it
-        reader.read_until(lambda *_: reader.data_bytes.get(stream, 0) > 0)
+        reader = h2raw.Peer(self.server.client_port)
+        reader.wait_for_data(reader.call(b'', MAINTENANCE + 'Snapshot'))  # then flow control stalls it
         self.put_large()
         reader.close()
         # lets the reader's pages be freed

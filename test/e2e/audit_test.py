@@ -13,11 +13,12 @@ import urllib.request
 
 import h2raw
 from accounts import ALICE, ROOT, audited, lines, populate
+from api import KV, LOCK, encode, op_put, op_range, op_txn, pb, tree
+from api import txn as txn_of
 from cairn_test import HANG_S, until
 from cluster import Cluster
 from conditions import expect_cleared, expect_condition
-from requests_raw import KV, Caller, op_put, op_range, op_txn, tree, user
-from requests_raw import txn as txn_of
+from grpc_client import Client, user
 
 
 def test_writes_are_logged_without_values(t):
@@ -118,19 +119,6 @@ def test_symlink_is_rejected_and_full_file_is_rotated(t):
     assert all(f.stat().st_size <= 1 << 20 and stat.S_IMODE(f.stat().st_mode) == 0o600 for f in files), files
 
 
-def field(number, data):
-    return bytes([number << 3 | 2]) + h2raw.number_varint(len(data)) + data
-
-
-def put_request(key):
-    return field(1, key) + field(2, b'v')
-
-
-def txn_request(ops):
-    """A TxnRequest with these RequestOps in its success branch."""
-    return b''.join(field(2, op) for op in ops)
-
-
 def metric(s, name):
     return float(next(x for x in s.get('/metrics')[1].splitlines() if x.startswith(name + '{')).split()[-1])
 
@@ -138,9 +126,8 @@ def metric(s, name):
 def test_every_operation_of_a_txn_is_recorded(t):
     s = audited(t, '--max-txn-ops=5000')
     keys = [f'/{"k" * 200}{i}' for i in range(2000)]
-    puts = [field(2, put_request(k.encode())) for k in keys]
-    h2raw.Peer(('127.0.0.1', s.client_port)).request('/etcdserverpb.KV/Txn',
-                                                 txn_request([*puts[:1000], field(4, txn_request(puts[1000:]))]))
+    puts = [op_put(k.encode(), b'v') for k in keys]
+    Client(s.client_port).call(KV + 'Txn', success=[*puts[:1000], op_txn(txn_of(success=puts[1000:]))])
     s.stop()
     txn, = lines(s, op='KV/Txn', result='OK', revision=2, branch='then')
     assert [op['put'] for op in txn['then'][:-1] + txn['then'][-1]['then']] == keys
@@ -156,11 +143,11 @@ def test_abandoned_writes_are_recorded_with_their_revision(t):
     followers = [m for m in c.members if m is not leader]
     for m in followers:
         m.process.send_signal(signal.SIGSTOP)
-    resets, closes = (h2raw.Peer(('127.0.0.1', leader.client_port)) for _ in range(2))
-    stream = resets.call(put_request(b'reset'), '/etcdserverpb.KV/Put')
-    closes.call(txn_request([field(2, put_request(b'closed'))]), '/etcdserverpb.KV/Txn')
+    resets, closes = (h2raw.Peer(leader.client_port) for _ in range(2))
+    stream = resets.call(pb.PutRequest(key=b'reset', value=b'v'), KV + 'Put')
+    closes.call(txn_of(success=[op_put(b'closed', b'v')]), KV + 'Txn')
     until('both are proposed', lambda: 'etcd_server_proposals_pending 2' in leader.get('/metrics')[1])
-    resets.send(h2raw.frame(h2raw.RST, 0, stream, h2raw.CANCEL.to_bytes(4, 'big')))
+    resets.reset(stream)
     closes.s.close()
     until('two lines without a result', lambda: len(lines(leader, result='Unknown')) == 2)
     for m in followers:
@@ -175,13 +162,13 @@ def test_abandoned_writes_are_recorded_with_their_revision(t):
 
 def test_reset_writes_are_logged_as_applied_exactly_if_they_were(t):
     s = audited(t)
-    peer = h2raw.Peer(('127.0.0.1', s.client_port))
+    peer = h2raw.Peer(s.client_port)
     for i in range(100):
-        stream = peer.call(put_request(b'/k%d' % i), '/etcdserverpb.KV/Put')
+        stream = peer.call(pb.PutRequest(key=b'/k%d' % i, value=b'v'), KV + 'Put')
         if i % 2:
             s.get('/version')  # lets the write reach Raft first
-        peer.send(h2raw.frame(h2raw.RST, 0, stream, h2raw.CANCEL.to_bytes(4, 'big')))
-    peer.request('/etcdserverpb.KV/Put', put_request(b'last'))
+        peer.reset(stream)
+    peer.request(KV + 'Put', pb.PutRequest(key=b'last', value=b'v'))
     stored = {base64.b64decode(kv['key']).decode(): kv['mod_revision'] for kv in s.json('get', '/k', '--prefix')['kvs']}
     s.stop()
     assert {x['key']: x['revision'] for x in lines(s, op='KV/Put', result='OK') if x['key'] != 'last'} == stored
@@ -189,9 +176,9 @@ def test_reset_writes_are_logged_as_applied_exactly_if_they_were(t):
 
 def test_abandoned_lock_is_not_logged_as_acquired(t):
     s = audited(t)
-    holder, waiter = (h2raw.Peer(('127.0.0.1', s.client_port)) for _ in range(2))
-    holder.request('/v3lockpb.Lock/Lock', field(1, b'lock'))
-    waiter.call(field(1, b'lock'), '/v3lockpb.Lock/Lock')
+    holder, waiter = (h2raw.Peer(s.client_port) for _ in range(2))
+    holder.request(LOCK + 'Lock', pb.LockRequest(name=b'lock'))
+    waiter.call(pb.LockRequest(name=b'lock'), LOCK + 'Lock')
     until('the second client waits', lambda: s.json('get', 'lock', '--prefix')['count'] == 2)
     waiter.s.close()
     until('the audit line', lambda: len(lines(s, op='Lock/Lock')) == 2)
@@ -202,10 +189,10 @@ def test_rejected_requests_cannot_rotate_the_log_away(t):
     s = audited(t, '--audit-log-size=1', '--audit-log-files=1', '--audit-log-reads')
     populate(s.ctl)
     s.ctl('put', 'a', 'v', *ALICE)
-    body = gzip.compress(txn_request([field(2, put_request(b'\xff' * 255 + bytes([i]))) for i in range(32)]))
-    peer = h2raw.Peer(('127.0.0.1', s.client_port))
+    body = gzip.compress(encode(txn_of(success=[op_put(b'\xff' * 255 + bytes([i]), b'v') for i in range(32)])))
+    peer = h2raw.Peer(s.client_port)
     for _ in range(300):
-        stream = peer.open(headers=h2raw.request('/etcdserverpb.KV/Txn', ('grpc-encoding', 'gzip')))
+        stream = peer.open(headers=h2raw.request(KV + 'Txn', ('grpc-encoding', 'gzip')))
         peer.send(h2raw.frame(h2raw.DATA, h2raw.END_STREAM, stream, h2raw.message(body, compressed=1)))
         peer.answer(stream)
         peer.answer(peer.call(b'', '/grpc.health.v1.Health/Check'))
@@ -254,10 +241,10 @@ def test_standard_output(t):
     s.wait_ready().ctl('put', '/a', 'v')
     assert not (t.dir / '-').exists()
     assert json.loads(s.process.stdout.readline())['key'] == '/a'
-    peer = h2raw.Peer(('127.0.0.1', s.client_port))
-    large = txn_request([field(2, put_request(b'\xff' * 255 + bytes([i]))) for i in range(128)])
+    peer = h2raw.Peer(s.client_port)
+    large = txn_of(success=[op_put(b'\xff' * 255 + bytes([i]), b'v') for i in range(128)])
     for _ in range(120):  # 160 KiB per line
-        peer.request('/etcdserverpb.KV/Txn', large)
+        peer.request(KV + 'Txn', large)
     until('dropped lines are counted', lambda: metric(s, 'cairn_audit_lost_lines_total') > 0)
     assert s.stop() in (0, -signal.SIGTERM)
 
@@ -268,7 +255,7 @@ def test_long_lines_do_not_displace_other_lines(t):
     with open(s.log_path, 'wb') as log:
         s.process = subprocess.Popen(s.command(), stdout=subprocess.PIPE, stderr=log, cwd=t.dir)
     t.processes.append(s.process)
-    c = Caller(s.wait_ready().client_port)
+    c = Client(s.wait_ready().client_port)
     padded = txn_of(success=[op_put(b'pad', b'v')], failure=tree(op_range(b'\x01' * 256), 50, 70))
     for _ in range(6):  # 4.3 MiB per line
         assert c.outcome(KV + 'Txn', padded)[0] == 0
@@ -283,15 +270,15 @@ def test_long_lines_do_not_displace_other_lines(t):
 def test_txns_without_permissions(t):
     """A large anonymous Txn is not decoded.  One without keys needs no permission, but reaches the WAL."""
     s = audited(t)
-    anonymous = Caller(s.client_port)
-    anonymous.add_user(b'nobody')
+    anonymous = Client(s.client_port)
+    anonymous.add_user('nobody')
     anonymous.enable_auth()
-    empty = txn_of(success=tree(op_txn(b''), 40, 40, 40))
+    empty = txn_of(success=tree(op_txn(txn_of()), 40, 40, 40))
     assert anonymous.outcome(KV + 'Txn', empty)[0] == 3
-    assert user(s.client_port, b'nobody').outcome(KV + 'Txn', empty)[0] == 0
+    assert user(s.client_port, 'nobody').outcome(KV + 'Txn', empty)[0] == 0
     s.stop()
     rejected, applied = lines(s, op='KV/Txn')
-    assert rejected['request_bytes'] == len(empty) and 'omitted_bytes' not in rejected, rejected
+    assert rejected['request_bytes'] == empty.ByteSize() and 'omitted_bytes' not in rejected, rejected
     assert (applied['user'], applied['result']) == ('nobody', 'OK') and 'omitted_bytes' in applied, applied
 
 
@@ -303,12 +290,12 @@ def test_large_txn_that_is_accepted_after_its_arrival(t):
         m.args += ['--audit-log', str(m.audit)]
     leader = c.start().leader()
     follower = next(m for m in c.members if m is not leader)
-    anonymous = Caller(follower.client_port)
+    anonymous = Client(follower.client_port)
     anonymous.enable_auth()
-    root = user(leader.client_port, b'root')
+    root = user(leader.client_port, 'root')
     follower.process.send_signal(signal.SIGSTOP)
-    root.request('/etcdserverpb.Auth/AuthDisable')
+    root.call('/etcdserverpb.Auth/AuthDisable')
     stream = anonymous.start(KV + 'Txn', txn_of(success=[op_put(b'late', b'v' * 100_000)]))
     follower.process.send_signal(signal.SIGCONT)
-    anonymous.finish(stream)
+    stream.result()
     until('the audit line', lambda: lines(follower, result='OK', revision=2, then=[{'put': 'late'}]))

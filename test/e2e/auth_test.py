@@ -14,7 +14,7 @@ import time
 from accounts import ALICE, ARGS, DENIED, EMPTY, ROOT, expect_error, populate
 from cairn_test import HANG_S, until
 from cluster import Cluster
-from login import login
+from grpc_client import login
 from watch_stream import WatchStream
 
 BINARY = os.environ.get('AUTH_TEST_BINARY')
@@ -129,10 +129,10 @@ def test_watch_permissions(t):
             assert first.created, first
             if default or text:
                 last = first if first.canceled else w.read()
-                assert last.canceled and last.reason.endswith(default or text), (headers, key, last)
+                assert last.canceled and last.cancel_reason.endswith(default or text), (headers, key, last)
             else:
                 assert not first.canceled, first
-        w.client.close()
+        w.close()
     # An established watch continues after its permission is revoked. A new one is rejected.
     w = WatchStream(s.client_port, headers=(('token', token),))
     w.create(b'a')
@@ -142,7 +142,7 @@ def test_watch_permissions(t):
     assert 'seen' in repr(w.read())
     w.create(b'a')
     assert w.read().canceled
-    w.client.close()
+    w.close()
 
 
 def test_members_and_maintenance(t):

@@ -17,7 +17,7 @@ QUOTA_WARNING = 'client exceeded its fair share'
 
 def greedy(server):
     """Opens a connection whose responses are discarded."""
-    return h2.Peer(('127.0.0.1', server.client_port)).drain()
+    return h2.Peer(server.client_port).drain()
 
 
 def open_fds(server):
@@ -28,7 +28,7 @@ def assert_serving(server):
     """Checks that other clients can make a call, start a watch and get /health."""
     server.ctl('put', 'a', 'b')
     assert server.json('get', 'a')['count'] == 1
-    w = h2.Peer(('127.0.0.1', server.client_port))
+    w = h2.Peer(server.client_port)
     sid = w.open(path='/etcdserverpb.Watch/Watch')
     w.alive()  # the stream stays open and idle for a while
     w.send(h2.frame(h2.DATA, 0, sid, h2.message(b'\x0a\x03\x0a\x01a')))  # create_request{key: a}
@@ -140,7 +140,7 @@ def test_busy_connections_stay(t):
     s = limited(t, fds)
     busy = []
     for _ in range(20):
-        w = h2.Peer(('127.0.0.1', s.client_port))
+        w = h2.Peer(s.client_port)
         busy.append((w, w.open(path='/etcdserverpb.Watch/Watch')))
         w.alive()
     silent = [socket.create_connection(('127.0.0.1', s.client_port), timeout=HANG_S) for _ in range(2 * fds)]

@@ -6,7 +6,7 @@ import pytest
 
 import h2raw
 from cairn_test import HANG_S, ROOT, free_port
-from h2client import tls_context
+from h2raw import tls_context
 from proxy import Proxy
 
 FDS = 300  # allows 132 client connections and 18 peer connections

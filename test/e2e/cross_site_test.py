@@ -2,7 +2,7 @@
 """Tests that a page from another origin cannot use the credentials that a browser adds by itself."""
 import h2raw
 from cairn_test import ROOT, free_port
-from h2client import tls_context
+from h2raw import tls_context
 from http_raw import post, request
 from proxy import Proxy
 
@@ -31,7 +31,7 @@ class Member:
         return request(port or self.port, method, path, body, headers, context=self.context).status
 
     def grpc_delete(self, origin, port=None):
-        peer = h2raw.Peer(('127.0.0.1', port or self.port), wrap=tls_context(self.certs).wrap_socket,
+        peer = h2raw.Peer(port or self.port, wrap=tls_context(self.certs).wrap_socket,
                           headers=[('origin', origin)])
         for _ in range(2):  # the second call could reuse the cached headers
             peer.answer(peer.call(b'\x0a\x01a', '/etcdserverpb.KV/DeleteRange'))
@@ -41,7 +41,7 @@ class Member:
 
 
 def h2_post(port, context, *headers):
-    peer = h2raw.Peer(('127.0.0.1', port), wrap=context.wrap_socket)
+    peer = h2raw.Peer(port, wrap=context.wrap_socket)
     stream = peer.open(headers=h2raw.block((':method', 'POST'), (':scheme', 'https'), (':path', DELETE[0]),
                                            (':authority', 'localhost'), ('content-type', 'text/plain'), *headers))
     peer.send(h2raw.frame(h2raw.DATA, h2raw.END_STREAM, stream, b'{"key":"YQ=="}'))

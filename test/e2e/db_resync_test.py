@@ -8,10 +8,10 @@ import shlex
 import shutil
 
 import bolt_file
+from api import field
 from bolt_file import PAGE, db, wipe
 from cairn_test import HANG_S, until
 from cluster import Cluster
-from h2raw import number_varint
 
 KEYS = 3000
 REPAIRED = "replaced the corrupt database with a copy"
@@ -52,7 +52,7 @@ def expect_resync(c, m):
 def post(m, path, number, headers):
     """Sends a POST request to the peer port. Returns the HTTP status."""
     connection = http.client.HTTPConnection('127.0.0.1', m.peer_port, timeout=HANG_S)
-    connection.request('POST', path, b'\x08' + number_varint(number), headers)
+    connection.request('POST', path, field(1, number), headers)
     return connection.getresponse().status
 
 

@@ -121,8 +121,8 @@ def test_recovery_with_cairnutl(t):
 
 
 def open_watch(c, m, key, rev):
-    w = WatchStream(m.client_port, tls=c.certs)
-    w.create(key, key + b'\xff', rev=rev)
+    w = WatchStream(m.client_port, certs=c.certs)
+    w.create(key, key + b'\xff', start_revision=rev)
     assert w.read().created
     return w
 
@@ -153,7 +153,7 @@ def check_revision_bump(t, tool):
         c.ctl('put', '/registry/lost', str(i))
     seen = 0
     while seen < saved + 5:
-        seen = w.read().events[-1]['kv']['mod']
+        seen = w.read().events[-1].kv.mod_revision
     w.close()
 
     lose_and_restore(c, tool, snapshot, '--bump-revision', str(BUMP), '--mark-compacted')
@@ -164,7 +164,7 @@ def check_revision_bump(t, tool):
         for rev in (2, seen + 1, saved + BUMP - 1):
             w = open_watch(c, m, b'/registry/', rev)
             end = w.read()
-            assert end.canceled and end.compacted == saved + BUMP and not end.events, (m.name, rev, end)
+            assert end.canceled and end.compact_revision == saved + BUMP and not end.events, (m.name, rev, end)
             w.close()
     # Listing again and watching from there works, and no earlier revision is reused.
     w = open_watch(c, c.members[2], b'/registry/', after['header']['revision'] + 1)
@@ -181,7 +181,7 @@ def check_revision_bump(t, tool):
     c.start()
     w = open_watch(c, c.members[0], b'/registry/', seen + 1)
     end = w.read()
-    assert end.canceled and end.compacted == saved + BUMP, end
+    assert end.canceled and end.compact_revision == saved + BUMP, end
     w.close()
     c.assert_equal()
 

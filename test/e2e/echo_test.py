@@ -8,7 +8,7 @@ import pytest
 
 import h2raw
 from cairn_test import HANG_S, ROOT, free_port
-from h2client import tls_context
+from h2raw import tls_context
 from http_raw import Request, post, request
 
 RESPONSE_BYTES_MAX = 5000
@@ -50,7 +50,7 @@ def test_request_targets_over_http2(t):
     s = t.server(args=['--cert-file', str(certs / 'server.crt'), '--key-file', str(certs / 'server.key')])
     s.args += ['--listen-client-urls', f'{s.url},https://127.0.0.1:{port}']
     s.start()
-    peer = h2raw.Peer(('127.0.0.1', port), wrap=tls_context().wrap_socket)
+    peer = h2raw.Peer(port, wrap=tls_context().wrap_socket)
     block = h2raw.block((':method', 'GET'), (':scheme', 'https'), (':path', '//?' + '"' * 6000), (':authority', 'x'))
     _, body = peer.answer(peer.open(h2raw.END_HEADERS | h2raw.END_STREAM, headers=block))
     assert body == b'http: request target too long\n'

@@ -8,9 +8,9 @@ ODD_SEED      seed for those combinations (default 1)
 import os
 import random
 
-from grpc_client import Client, Status
-from h2client import field
-from watch_stream import fields
+import h2raw
+from api import AUTH, CLUSTER, ELECTION, KV, LEASE, LOCK, MAINTENANCE, WATCH, field, op_delete, op_put, pb, txn
+from grpc_client import Client, login
 
 REQUESTS = int(os.environ.get('ODD_REQUESTS', '40'))
 SEED = int(os.environ.get('ODD_SEED', '1'))
@@ -41,9 +41,6 @@ COMPARE = {1: ENUMS, 2: ENUMS, 3: TEXTS, 4: NUMBERS, 5: NUMBERS, 6: NUMBERS, 7: 
 INNER = {1: Message(COMPARE), 2: Message({1: Message(RANGE)}), 3: Message({2: Message(PUT)})}
 OP = {1: Message(RANGE), 2: Message(PUT), 3: Message(DELETE), 4: Message(INNER)}
 PERMISSION = {1: ENUMS, 2: TEXTS, 3: TEXTS}
-KV, LEASE, AUTH = '/etcdserverpb.KV/', '/etcdserverpb.Lease/', '/etcdserverpb.Auth/'
-CLUSTER, MAINTENANCE = '/etcdserverpb.Cluster/', '/etcdserverpb.Maintenance/'
-LOCK, ELECTION = '/v3lockpb.Lock/', '/v3electionpb.Election/'
 LEADER_KEY = {1: TEXTS, 2: TEXTS, 3: NUMBERS, 4: NUMBERS}
 RPCS = (
     (KV + 'Range', RANGE), (KV + 'RangeStream', RANGE), (KV + 'Put', PUT), (KV + 'DeleteRange', DELETE),
@@ -71,11 +68,7 @@ RPCS = (
     (AUTH + 'UserRevokeRole', {1: NAMES, 2: NAMES}), (AUTH + 'RoleDelete', {1: NAMES}),
     (AUTH + 'UserDelete', {1: NAMES}),
 )
-WATCH = {1: TEXTS, 2: TEXTS, 3: NUMBERS, 4: BOOLEANS, 5: ENUMS, 6: BOOLEANS, 7: NUMBERS, 8: BOOLEANS}
-
-
-def one(number, value):
-    return field(number, value % (1 << 64) if isinstance(value, int) else value)
+CREATE_WATCH = {1: TEXTS, 2: TEXTS, 3: NUMBERS, 4: BOOLEANS, 5: ENUMS, 6: BOOLEANS, 7: NUMBERS, 8: BOOLEANS}
 
 
 def random_body(rng, parts, probability):
@@ -85,7 +78,7 @@ def random_body(rng, parts, probability):
             for _ in range(rng.choice((0, 1, 1, 2, 3))):
                 out += field(number, random_body(rng, values.parts, probability))
         elif rng.random() < probability:
-            out += one(number, rng.choice(values))
+            out += field(number, rng.choice(values))
     return out
 
 
@@ -96,35 +89,34 @@ def bodies(rng, parts):
             yield field(number, b'')
             continue
         for value in values:  # the first field alone, and every other field with a valid first field
-            yield one(number, value) if number == 1 else (
-                one(1, b'a' if parts[1] in (TEXTS, NAMES) else 1) if not isinstance(parts[1], Message) else b''
-            ) + one(number, value)
+            yield field(number, value) if number == 1 else (
+                field(1, b'a' if parts[1] in (TEXTS, NAMES) else 1) if not isinstance(parts[1], Message) else b''
+            ) + field(number, value)
     for _ in range(REQUESTS if parts else 0):
         yield random_body(rng, parts, rng.choice((0.2, 0.5, 0.9)))
 
 
-def send(client, path, all_bodies):
+def connect(server, headers=()):
+    return h2raw.Peer(server.client_port, window=1 << 30, headers=headers)
+
+
+def send(peer, path, all_bodies):
     """Sends all bodies and waits for a response to each. Returns the status codes."""
     todo, codes = list(all_bodies), []
     # Raft silently drops the second of two concurrent membership changes
     at_once = 1 if path.startswith(CLUSTER) else MAX_IN_FLIGHT
     while todo:
         now, todo = todo[:at_once], todo[at_once:]
-        for number in [client.open(path, body, headers=(('grpc-timeout', '20S'),)) for body in now]:
-            try:
-                client.finish(number)
-                codes.append(0)
-            except Status as e:
-                codes.append(e.code)
+        codes += [peer.wait(sid).status[0] for sid in [peer.call(body, path, headers=[('grpc-timeout', '20S')]) for body in now]]
     return codes
 
 
 def send_edge_values(server, rng):
-    client = Client(server.client_port)
+    peer = connect(server)
     for path, parts in RPCS:
-        codes = send(client, path, bodies(rng, parts))
+        codes = send(peer, path, bodies(rng, parts))
         assert 12 not in codes or path.endswith('RangeStream'), f'{path} does not exist'
-    client.close()
+    peer.close()
 
 
 def assert_alive(server, pid):
@@ -152,41 +144,36 @@ def test_edge_values_in_watches(t):
         for i in range(5):
             s.ctl('put', 'a', str(i))
         s.ctl('del', 'a')
-        client = Client(s.client_port)
-        for body in bodies(rng, WATCH):
-            number = client.open('/etcdserverpb.Watch/Watch', field(1, body), end=False)
-            client.more(number, field(3, b''))
-            while not client.streams[number].messages and client.streams[number].status is None:
-                client.pump()
+        peer = connect(s)
+        for body in bodies(rng, CREATE_WATCH):
+            sid = peer.call(field(1, body), WATCH, flags=0)
+            peer.send(h2raw.data(sid, field(3, b'')))
+            peer.wait(sid, 1)
         s.ctl('put', 'a', 'x')
         assert_alive(s, pid)
-        client.close()
+        peer.close()
         if round_ == 0:
             s.ctl('compaction', '4')
     assert_alive(s, pid)
 
 
-def as_request(member):
-    """AlarmMember{1: id, 2: alarm} as the fields of an AlarmRequest."""
-    return b''.join(one(number + 1, value) for number, value in fields(member))
+def alarms(server):
+    return sorted((a.memberID, a.alarm) for a in Client(server.client_port).call(MAINTENANCE + 'Alarm').alarms)
 
 
 def test_edge_values_in_alarms(t):
     """Raises alarms until the member rejects them. They survive a restart and can then be cleared."""
     s = t.server().start()
-    client = Client(s.client_port)
     alarm = MAINTENANCE + 'Alarm'
-    send(client, alarm, bodies(random.Random(SEED), {1: ENUMS, 2: NUMBERS, 3: ENUMS}))
-    send(client, alarm, (one(1, 1) + one(2, i * 0x9e3779b97f4a7c15) + one(3, 1) for i in range(1, 1200)))
-    raised = [value for number, value in fields(client.call(alarm, b'')) if number == 2]
+    send(connect(s), alarm, bodies(random.Random(SEED), {1: ENUMS, 2: NUMBERS, 3: ENUMS}))
+    send(connect(s), alarm, (pb.AlarmRequest(action='ACTIVATE', memberID=i * 0x9e3779b97f4a7c15 % 2**64, alarm='NOSPACE') for i in range(1, 1200)))
+    raised = alarms(s)
     assert 1000 < len(raised) < 1100, len(raised)
     s.stop()
     s.start(wait=False)  # the alarms make it unhealthy
-    s.wait_listening()
-    client = Client(s.client_port)
-    assert sorted(value for number, value in fields(client.call(alarm, b'')) if number == 2) == sorted(raised)
-    send(client, alarm, (one(1, 2) + value for value in map(as_request, raised)))
-    assert not [value for number, value in fields(client.call(alarm, b'')) if number == 2]
+    assert alarms(s.wait_listening()) == raised
+    send(connect(s), alarm, (pb.AlarmRequest(action='DEACTIVATE', memberID=member, alarm=kind) for member, kind in raised))
+    assert not alarms(s)
     assert_alive(s, s.process.pid)
 
 
@@ -197,18 +184,12 @@ def test_edge_values_with_auth(t):
     for line in ('user add root:p', 'user grant-role root root', 'role add r', 'user add u:p', 'user grant-role u r',
                  'role grant-permission r readwrite a c', 'role grant-permission r read x --from-key', 'auth enable'):
         s.ctl(*line.split())
-    client = Client(s.client_port)
-    token = client.call(AUTH + 'Authenticate', field(1, b'u') + field(2, b'p'))
-    known = (('token', dict(fields(token))[2].decode()),)
-    client.call(KV + 'Range', one(1, b'a'), headers=known)  # is permitted
-    rng = random.Random(SEED)
-    for headers in (), known:
+    known, rng = connect(s, [('token', login(s.client_port, 'u', 'p'))]), random.Random(SEED)
+    assert send(known, KV + 'Range', [field(1, b'a')]) == [0]
+    for peer in connect(s), known:
         for path, parts in RPCS:
             for body in bodies(rng, parts) if not path.startswith(AUTH) else ():
-                try:
-                    client.call(path, body, headers=headers)
-                except Status:
-                    pass
+                peer.wait(peer.call(body, path))
     assert s.process.poll() is None and s.process.pid == pid, s.log()[-3000:]
     s.ctl('--user', 'root:p', 'put', 'lives', '1')
 
@@ -228,16 +209,15 @@ def test_removal_of_the_last_voter(t):
 
 def test_more_learners_than_raft_holds(t):
     s = t.server(args=['--max-learners=100']).start()
-    learners = (one(1, b'http://127.0.1.%d:1' % i) + one(2, 1) for i in range(65))
-    assert send(Client(s.client_port), CLUSTER + 'MemberAdd', learners) == [0] * 64 + [9]
+    learners = (pb.MemberAddRequest(peerURLs=[f'http://127.0.1.{i}:1'], isLearner=True) for i in range(65))
+    assert send(connect(s), CLUSTER + 'MemberAdd', learners) == [0] * 64 + [9]
     assert_restarts(s)
 
 
 def test_long_peer_urls(t):
     """JSON needs six bytes for each <, so the member's record would exceed 1 MiB."""
     s = t.server().start()
-    learners = (one(1, b'http://' + b'<' * size + b':1') + one(2, 1) for size in (200_000, 60_000))
-    codes = send(Client(s.client_port), CLUSTER + 'MemberAdd', learners)
+    codes = [Client(s.client_port).outcome(CLUSTER + 'MemberAdd', peerURLs=[f'http://{"<" * size}:1'], isLearner=True)[0] for size in (200_000, 60_000)]
     assert_restarts(s)
     assert codes == [3, 0]
 
@@ -245,7 +225,6 @@ def test_long_peer_urls(t):
 def test_compaction_of_a_key_that_one_txn_deleted_and_put(t):
     s = t.server().start()
     s.ctl('put', 'a', '1')
-    client = Client(s.client_port)
-    send(client, KV + 'Txn', [field(2, field(3, one(1, b'a') + one(2, b'\0'))) + field(2, field(2, one(1, b'a')))])
+    Client(s.client_port).outcome(KV + 'Txn', txn(success=[op_delete(b'a', b'\0'), op_put(b'a', b'')]))
     s.ctl('compaction', '--physical', str(s.json('get', 'a')['header']['revision']))
     assert_restarts(s)

@@ -8,36 +8,23 @@ import os
 import threading
 
 import h2raw as h2
-from abuse import HASH, SNAPSHOT, send_many
+from abuse import ALL_EXIST, HASH, LARGEST_VALUE, MANY, PUT, RANGE, SNAPSHOT, TXN, bombs, fill, put, send_many
+from api import WATCH, create_watch, op_range, pb, txn
 from cairn_test import HANG_S, until
 from cluster import Cluster
-from h2client import field
+from endpoint import Endpoint
+from grpc_client import Client
 
 KEYS, READERS = int(os.environ.get('FAIR_KEYS', 20_000)), int(os.environ.get('FAIR_READERS', 100))
 MEMORY, WATCHES_CONN = 256 << 20, 1 << 14  # the watch limit per connection at this --memory-limit
 QUOTA_WARNING = 'client exceeded its fair share'
-PUT, RANGE, TXN = ('/etcdserverpb.KV/' + name for name in ('Put', 'Range', 'Txn'))
-
-
-def put(key, value):
-    return field(1, key) + field(2, value)
-
-
-def fill(member):
-    """Writes KEYS keys whose values are not sorted."""
-    p = h2.Peer(('127.0.0.1', member.client_port))
-    for at in range(0, KEYS, 125):
-        ops = b''.join(field(2, field(2, put(b'many/%07d' % i, b'%07d' % (i * 7919 % KEYS))))
-                       for i in range(at, at + 125))
-        p.request(TXN, ops)
-    p.close()
 
 
 class Greedy:
     """Repeats one request on its own connection and keeps the last response."""
 
     def __init__(self, member, path, body):
-        self.peer = h2.Peer(('127.0.0.1', member.client_port))
+        self.peer = h2.Peer(member.client_port)
         self.peer.s.settimeout(HANG_S * 5)  # 128 sorts are slow on a busy machine
         self.path, self.body, self.answer, self.count, self.is_stopped = path, body, None, 0, False
         self.thread = threading.Thread(target=self.run, daemon=True)
@@ -63,10 +50,10 @@ def assert_small_requests_succeed(c):
 
 
 def filled(t):
-    """Starts three members with KEYS keys. Returns (cluster, leader, term, RangeRequest for all these keys)."""
+    """Starts three members with KEYS keys. Returns (cluster, leader, term)."""
     c = Cluster(t, 3).start()
-    fill(c.leader())
-    return c, c.leader(), term_of(c), field(1, b'many/') + field(2, b'many0')
+    fill(Endpoint(c.leader().client_port), KEYS)
+    return c, c.leader(), term_of(c)
 
 
 def term_of(c):
@@ -79,30 +66,27 @@ def assert_leader_unchanged(c, leader, term):
 
 def test_lists_and_transactions(t):
     """Sends sorted lists, counts at old revisions, and transactions with many ranges and compares to the leader."""
-    c, leader, term, many = filled(t)
+    c, leader, term = filled(t)
     rev = c.json('get', 'mine')['header']['revision']
     c.ctl('put', 'many/x', 'none')
-    by_value = many + b'\x18\x01' + b'\x28\x02\x30\x04'   # limit 1, DESCEND, VALUE
-    historical = many + b'\x20' + h2.number_varint(rev) + b'\x48\x01'  # revision, count_only
-    compare = field(1, b'\x08\x03\x10\x02' + field(3, b'many/') + b'\x30\x00' + field(64, b'many0'))  # mod != 0
-    greedy = [Greedy(leader, RANGE, by_value), Greedy(leader, RANGE, by_value), Greedy(leader, RANGE, historical),
-              Greedy(leader, TXN, compare * 127 + field(2, field(1, historical))),
-              Greedy(leader, TXN, field(2, field(1, by_value)) * 128)]
+    historical = op_range(*MANY, revision=rev, count_only=True)
+    greedy = [Greedy(leader, *call) for call in [(RANGE, LARGEST_VALUE.request_range)] * 2 + [
+        (RANGE, historical.request_range), (TXN, txn([ALL_EXIST] * 127, [historical])), (TXN, txn(success=[LARGEST_VALUE] * 128))]]
     assert_small_requests_succeed(c)
     answers = [g.end() for g in greedy]
     assert b'none' in answers[0] and b'none' in answers[1]
-    count = b'\x20' + h2.number_varint(KEYS)
-    assert count in answers[2] and b'none' not in answers[2]
-    assert count in answers[3] and b'none' not in answers[3]
+    for r in pb.RangeResponse.FromString(answers[2]), pb.TxnResponse.FromString(answers[3]).responses[0].response_range:
+        assert r.count == KEYS and not r.kvs
     assert answers[4].count(b'none') == 128
     assert_leader_unchanged(c, leader, term)
 
 
 def test_many_readers_of_a_large_list(t):
     """Many clients list all keys from the leader at once, and each gets the complete response."""
-    c, leader, term, many = filled(t)
-    size = len(h2.Peer(('127.0.0.1', leader.client_port)).request(RANGE, many))
-    readers = [h2.Peer(('127.0.0.1', leader.client_port)) for _ in range(READERS)]
+    c, leader, term = filled(t)
+    many = op_range(*MANY).request_range
+    size = len(h2.Peer(leader.client_port).request(RANGE, many))
+    readers = [h2.Peer(leader.client_port, window=h2.WINDOW_MAX) for _ in range(READERS)]
     got = [0] * READERS
 
     def read(i):
@@ -110,7 +94,6 @@ def test_many_readers_of_a_large_list(t):
             got[i] += len(more)
 
     for p in readers:
-        p.send(h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big')))
         p.call(many)
     threads = [threading.Thread(target=read, args=(i,)) for i in range(READERS)]
     for thread in threads:
@@ -129,12 +112,10 @@ def test_gzip_bombs(t):
     c = Cluster(t, 3).start()
     leader, term = c.leader(), term_of(c)
     head = h2.request(PUT, ('grpc-encoding', 'gzip'))
-    bomb = h2.message(gzip.compress(put(b'bomb', bytes(2_000_000))), compressed=1)
-    peers = [h2.Peer(('127.0.0.1', leader.client_port)).drain() for _ in range(10)]
+    peers = [h2.Peer(leader.client_port).drain() for _ in range(10)]
     for p in peers:
-        assert p.send(b''.join(h2.frame(h2.HEADERS, h2.END_HEADERS, 2 * i + 1, head) +
-                               h2.frame(h2.DATA, h2.END_STREAM, 2 * i + 1, bomb) for i in range(200)))
-    small = h2.Peer(('127.0.0.1', leader.client_port))
+        assert bombs(p, 200)
+    small = h2.Peer(leader.client_port)
     small.send(h2.frame(h2.HEADERS, h2.END_HEADERS, 1, head) +
                h2.frame(h2.DATA, h2.END_STREAM, 1, h2.message(gzip.compress(put(b'small', b'packed')), compressed=1)))
     assert_small_requests_succeed(c)
@@ -150,10 +131,9 @@ def test_watch_flood(t):
     watches end at once.
     """
     s = t.server(args=['--memory-limit', str(MEMORY)]).start()
-    p = h2.Peer(('127.0.0.1', s.client_port))
-    sid = p.open(path='/etcdserverpb.Watch/Watch')
-    p.send(h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big')))
-    one = h2.message(field(1, field(1, b'a')))
+    p = h2.Peer(s.client_port, window=h2.WINDOW_MAX)
+    sid = p.open(path=WATCH)
+    one = h2.message(create_watch(b'a'))
     part = one * (16_000 // len(one))
     sent = 0
     while sent < WATCHES_CONN + 10_000:
@@ -162,8 +142,8 @@ def test_watch_flood(t):
         sent += len(part) // len(one)
     p.drain()
     until('refused', lambda: QUOTA_WARNING in s.log() and '"watches"' in s.log())
-    w = h2.Peer(('127.0.0.1', s.client_port))
-    other = w.open(path='/etcdserverpb.Watch/Watch')
+    w = h2.Peer(s.client_port)
+    other = w.open(path=WATCH)
     w.send(h2.frame(h2.DATA, 0, other, one))
     f = w.until(lambda kind, flags, st, payload: st == other and kind == h2.DATA)
     assert b'too many requests' not in f[3], f
@@ -177,10 +157,10 @@ def test_watches_of_large_keys(t):
     """Watches are limited by size: a few keys of 1 MB count as much as thousands of small ones."""
     s = t.server(args=['--memory-limit', str(MEMORY)]).start()
     before = s.memory_mib()
-    p = h2.Peer(('127.0.0.1', s.client_port))
-    sid = p.open(path='/etcdserverpb.Watch/Watch')
+    p = h2.Peer(s.client_port)
+    sid = p.open(path=WATCH)
     for i in range(60):
-        p.push(sid, h2.message(field(1, field(1, b'%02d' % i + bytes(1_000_000)))))
+        p.push(sid, h2.message(create_watch(b'%02d' % i + bytes(1_000_000))))
     until('refused', lambda: QUOTA_WARNING in s.log() and '"watches"' in s.log())
     assert s.memory_mib() - before < 40
     s.ctl('put', 'a', 'b')
@@ -192,35 +172,26 @@ def test_watchers_that_never_read(t):
     events.
     """
     s = t.server().start()
-    one = h2.message(field(1, field(1, b'a') + field(2, b'b')))
-    silent = []
-    for _ in range(300):
-        p = h2.Peer(('127.0.0.1', s.client_port), receive_buffer=4096)
-        p.send(h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big')))
-        p.send(h2.frame(h2.DATA, 0, p.open(path='/etcdserverpb.Watch/Watch'), one))
-        silent.append(p)
-    reader = h2.Peer(('127.0.0.1', s.client_port))
-    sid = reader.open(path='/etcdserverpb.Watch/Watch')
-    reader.send(h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big')) +
-                h2.frame(h2.DATA, 0, sid, one))
+    silent = [h2.Peer(s.client_port, receive_buffer=4096, window=h2.WINDOW_MAX) for _ in range(300)]
+    reader = h2.Peer(s.client_port, window=h2.WINDOW_MAX)
+    for p in [*silent, reader]:
+        p.call(create_watch(b'a', b'b'), WATCH, flags=0)
     before = s.memory_mib()
-    writer = h2.Peer(('127.0.0.1', s.client_port))
-    for i in range(300):
-        writer.request(PUT, put(b'a%d' % i, bytes(100_000)))
+    Client(s.client_port).fill(b'a', 300, bytes(100_000), batch=1)
     got = 0
     while got < 300 * 100_000:
         kind, flags, st, payload = reader.read()
         got += len(payload) if kind == h2.DATA else 0
     print(f'  {before:.0f} MiB, then {s.memory_mib():.0f}')
     assert s.memory_mib() - before < 250
-    for p in [*silent, reader, writer]:
+    for p in [*silent, reader]:
         p.close()
 
 
 def test_hash_flood(t):
     """Each HashKV scans all keys, and the flood exceeds the limit of in-flight requests."""
-    c, leader, term, _ = filled(t)
-    peers = [h2.Peer(('127.0.0.1', leader.client_port)).drain() for _ in range(3)]
+    c, leader, term = filled(t)
+    peers = [h2.Peer(leader.client_port).drain() for _ in range(3)]
     for p in peers:
         assert send_many(p, 30_000, HASH)
     assert_small_requests_succeed(c)
@@ -234,7 +205,7 @@ def test_unread_snapshots(t):
     still served.
     """
     s = t.server().start()
-    p = h2.Peer(('127.0.0.1', s.client_port))
+    p = h2.Peer(s.client_port)
     for i in range(40):
         p.request(PUT, put(b'a%d' % i, os.urandom(100_000)))
     before = s.memory_mib()

@@ -4,8 +4,8 @@ and the source address for peer connections. Lease gates are in lease_test.py, h
 import json
 import re
 
-import grpc_call as g
-from watch_stream import fields
+from api import HEALTH
+from grpc_client import Client
 
 SERVING, NOT_SERVING = 1, 2
 
@@ -25,11 +25,11 @@ def test_metric(t):
 
 def test_health_during_a_defragmentation(t):
     s = t.server(args=['--feature-gates=StopGRPCServiceOnDefrag=true']).start()
-    health = g.Call(s.client_port, '/grpc.health.v1.Health/Watch', b'')
+    health = Client(s.client_port).start(HEALTH + 'Watch')
     seen = [health.next()]
     s.ctl('defrag')
     seen += [health.next(), health.next()]
-    assert [dict(fields(m))[1] for m in seen] == [SERVING, NOT_SERVING, SERVING], seen
+    assert [m.status for m in seen] == [SERVING, NOT_SERVING, SERVING], seen
     health.cancel()
     changes = lines(s.log(), 'grpc service status changed')
     assert [c['status'] for c in changes] == ['SERVING', 'NOT_SERVING', 'SERVING'], changes
@@ -38,8 +38,8 @@ def test_health_during_a_defragmentation(t):
 
 def test_health_without_the_gate(t):
     s = t.server().start()
-    health = g.Call(s.client_port, '/grpc.health.v1.Health/Watch', b'')
-    assert dict(fields(health.next()))[1] == SERVING
+    health = Client(s.client_port).start(HEALTH + 'Watch')
+    assert health.next().status == SERVING
     s.ctl('defrag')
     assert health.is_waiting()
     health.cancel()

@@ -5,20 +5,20 @@ every response and event. Watches on separate connections must receive exactly t
 
 CAIRN_LONG=1 uses 5,000 objects and 50 watches. `make nightly` also runs the tests against etcd 3.7.
 """
+import collections
 import re
 import threading
 import time
 
 import pytest
 
-import kube
-import kube_watch
+from api import KV, LEASE, MAINTENANCE, compare, op_put, op_range, txn
 from cairn_test import HANG_S, OUTER_ENV
 from cluster import Cluster
 from grpc_client import Status
-from h2client import field
-from kube import COMPACTED, FUTURE, Api, Store, prefix_end
-from watch_stream import WatchStream, fields
+from kube import COMPACTED, FUTURE, Api, Store, failure_kv, prefix_end
+from kube_watch import Watch
+from watch_stream import WatchStream
 
 LONG = bool(OUTER_ENV.get('CAIRN_LONG'))
 OBJECTS, WATCHES = (5000, 50) if LONG else (1200, 12)
@@ -52,9 +52,9 @@ class Scenario:
     def __init__(self, t, servers):
         self.t, self.servers = t, servers
         self.ports = [s.client_port for s in servers]
-        self.api = Api(lambda: self.ports)
+        self.api = Api(self.ports)
         self.store = Store(self.api)
-        self.watches = kube_watch.Watches(t)
+        self.watches = []
         self.rows = []
 
     def row(self, name, fn):
@@ -66,19 +66,20 @@ class Scenario:
     def watch(self, *specs):
         """Starts the watches, repeating them up to the count that the run's size requires."""
         count = max(len(specs), -(-WATCHES // 3))
-        self.watches.start([specs[i % len(specs)] for i in range(count)], self.ports)
+        for i in range(count):
+            first = len(self.watches) % len(self.ports)
+            self.watches.append(Watch(self.t, *specs[i % len(specs)], self.ports[first:] + self.ports[:first]))
 
     # ---- rows of 7.4 ----
 
     def status(self):
         """Row 1: Status on three connections. The version determines which features the apiserver uses."""
         for i in range(3):
-            api = Api(lambda i=i: [self.ports[i % len(self.ports)]])
-            f = dict(fields(api.call_with_retry('/etcdserverpb.Maintenance/Status', b'')[0]))
-            version = f[2].decode()
+            r = Api([self.ports[i % len(self.ports)]]).call(MAINTENANCE + 'Status')
+            version = r.version
             assert re.fullmatch(r'\d+\.\d+\.\d+', version), version
             assert tuple(map(int, version.split('.'))) >= (3, 5, 13), version
-            assert f[3] > 0, 'dbSize'
+            assert r.dbSize > 0
         return f'version {version}'
 
     def create(self):
@@ -97,11 +98,11 @@ class Scenario:
         total = len(s.sorted(PODS))
         frozen = dict(s.now)
         while True:
-            r = self.api.range(key, prefix_end(PODS), limit=PAGE, rev=rev)
+            r = self.api.range(key, prefix_end(PODS), limit=PAGE, revision=rev)
             if pages == 0:
-                rev = r.rev
+                rev = r.header.revision
                 assert rev == s.rev, (rev, s.rev)
-            assert r.rev >= rev and r.count == total - PAGE * pages, (r.count, total, pages)
+            assert r.header.revision >= rev and r.count == total - PAGE * pages, (r.count, total, pages)
             assert r.more == (r.count > len(r.kvs)) and (len(r.kvs) == PAGE or not r.more)
             seen += r.kvs
             pages += 1
@@ -119,36 +120,36 @@ class Scenario:
     def shapes(self):
         """Gets, counts, exact lists and sizes (7.2)."""
         s, at = self.store, self.store.rev - 5
-        assert self.api.range(pod(3), limit=1).kvs == [s.now[pod(3)]]
+        assert list(self.api.range(pod(3), limit=1).kvs) == [s.now[pod(3)]]
         r = self.api.range(PODS + b'none', limit=1)
-        assert not r.kvs and r.rev == s.rev and r.count == 0
-        assert self.api.range(pod(3), rev=at).kvs == [s.at(at)[pod(3)]]
-        assert self.api.range(PODS, prefix_end(PODS), rev=at).kvs == s.sorted(PODS, s.at(at))
-        assert self.api.range(ALL, prefix_end(ALL)).kvs == s.sorted(ALL)
+        assert not r.kvs and r.header.revision == s.rev and r.count == 0
+        assert list(self.api.range(pod(3), revision=at).kvs) == [s.at(at)[pod(3)]]
+        assert list(self.api.range(PODS, prefix_end(PODS), revision=at).kvs) == s.sorted(PODS, s.at(at))
+        assert list(self.api.range(ALL, prefix_end(ALL)).kvs) == s.sorted(ALL)
         r = self.api.range(PODS, prefix_end(PODS), count_only=True)
         assert r.count == len(s.sorted(PODS)) and not r.kvs and not r.more
         r = self.api.range(PODS, prefix_end(PODS), keys_only=True)
-        assert [(k.key, k.mod, k.value) for k in r.kvs] == [(k.key, k.mod, b'') for k in s.sorted(PODS)]
-        assert self.api.range(PODS.rstrip(b'/'), limit=1).rev == s.rev
+        assert [(k.key, k.mod_revision, k.value) for k in r.kvs] == [(k.key, k.mod_revision, b'') for k in s.sorted(PODS)]
+        assert self.api.range(PODS.rstrip(b'/'), limit=1).header.revision == s.rev
         assert not self.api.range(b'/registry/health').kvs
         for rev in (0, at):
-            r = self.api.list_stream(PODS, prefix_end(PODS), rev=rev)
-            assert r.kvs == s.sorted(PODS, s.at(rev or s.rev)) and r.rev == s.rev and r.count == len(r.kvs)
-        expect_status(FUTURE, lambda: self.api.range(pod(3), rev=s.rev + 1000))
+            r = self.api.list_stream(PODS, prefix_end(PODS), revision=rev)
+            assert list(r.kvs) == s.sorted(PODS, s.at(rev or s.rev)) and r.header.revision == s.rev and r.count == len(r.kvs)
+        expect_status(FUTURE, lambda: self.api.range(pod(3), revision=s.rev + 1000))
         return 'get, list, exact list, count, keys_only, stream'
 
     def watch_from_list(self):
         """Row 4: watches from the list's revision + 1, and others from the first revision."""
-        rev = self.api.range(ALL, prefix_end(ALL), count_only=True).rev
+        rev = self.api.range(ALL, prefix_end(ALL), count_only=True).header.revision
         self.watch((PODS, prefix_end(PODS), rev + 1), (ALL, prefix_end(ALL), rev + 1), (pod(3), b'', rev + 1))
         self.watch((PODS, prefix_end(PODS), 2), (MAPS, prefix_end(MAPS), 2), (pod(1), b'', 2))
-        return f'{len(self.watches.specs)} watches from {rev + 1} and from 2'
+        return f'{len(self.watches)} watches from {rev + 1} and from 2'
 
     def updates(self):
         """Rows 5 and 6: update transactions, half of them stale, with a progress request after each batch."""
         s, progress_requests = self.store, 0
         w = WatchStream(self.ports[0])
-        w.create(b'/registry/none/', prefix_end(b'/registry/none/'), progress=True)
+        w.create(b'/registry/none/', prefix_end(b'/registry/none/'), progress_notify=True)
         assert w.read().created
         for i in range(STALE_TXNS):
             key = pod(s.rnd.randrange(OBJECTS))
@@ -172,9 +173,9 @@ class Scenario:
         while time.monotonic() < end:
             w.progress()
             r = w.read()
-            while r.id != -1:
+            while r.watch_id != -1:
                 r = w.read()
-            if r.rev >= rev:
+            if r.header.revision >= rev:
                 return
             time.sleep(0.01)
         raise AssertionError(f'no progress to {rev}')
@@ -186,10 +187,9 @@ class Scenario:
         count = EVENTS if LONG else EVENTS // 4
         for i in range(count):
             s.create(EVS + b'ns/%d' % i, lease)
-        f = fields(self.api.call_with_retry(kube.LEASE + 'LeaseTimeToLive', field(1, lease) + field(2, 1))[0])
-        one = dict(f)
-        assert one[4] == EVENT_TTL_S and 0 < one[3] <= EVENT_TTL_S, one
-        keys, want = {v for n, v in f if n == 5}, {k for k in s.now if k.startswith(EVS)}
+        r = self.api.call(LEASE + 'LeaseTimeToLive', ID=lease, keys=True)
+        assert r.grantedTTL == EVENT_TTL_S and 0 < r.TTL <= EVENT_TTL_S, r
+        keys, want = set(r.keys), {k for k in s.now if k.startswith(EVS)}
         assert keys == want, (sorted(want - keys), sorted(keys - want))
         return f'{count} keys'
 
@@ -197,10 +197,11 @@ class Scenario:
         """Row 8: two compactor loops and a watch on their key. Real compactors lag by minutes, so the watches catch
         up first.
         """
-        self.watches.wait(self.store.rev)
+        for watch in self.watches:
+            watch.wait(self.store.rev)
         w = WatchStream(self.ports[0])
         got = self.api.range(COMPACT_KEY)
-        w.create(COMPACT_KEY, rev=got.rev)
+        w.create(COMPACT_KEY, start_revision=got.header.revision)
         assert w.read().created
         loops = [Compactor(self.ports, i) for i in range(2)]
         for c in loops:
@@ -214,23 +215,23 @@ class Scenario:
         assert len(compacts) == COMPACT_ROUNDS - 1, compacts  # the first round has no revision to compact yet
         result = [w.read().events for _ in range(COMPACT_ROUNDS)]
         assert [len(e) for e in result] == [1] * COMPACT_ROUNDS
-        assert [e[0]['kv']['version'] for e in result] == list(range(1, COMPACT_ROUNDS + 1))
+        assert [e[0].kv.version for e in result] == list(range(1, COMPACT_ROUNDS + 1))
         w.close()
-        self.store.rev = max(self.store.rev, *(e[0]['kv']['mod'] for e in result))
+        self.store.rev = max(self.store.rev, *(e[0].kv.mod_revision for e in result))
         self.compacted = max(compacts)
         return f'{COMPACT_ROUNDS} rounds, compactions at {compacts}'
 
     def compacted_watch(self):
         """Row 9: a watch and a list at a compacted revision."""
         w = WatchStream(self.ports[0])
-        w.create(PODS, prefix_end(PODS), rev=self.compacted - 1, prev=True, progress=True)
+        w.create(PODS, prefix_end(PODS), start_revision=self.compacted - 1, prev_kv=True, progress_notify=True)
         r = w.read()
         assert r.created and not r.canceled
         r = w.read()
-        assert r.canceled and r.compacted == self.compacted and r.rev == 0, r
+        assert r.canceled and r.compact_revision == self.compacted and r.header.revision == 0, r
         w.close()
-        expect_status(COMPACTED, lambda: self.api.range(PODS, prefix_end(PODS), rev=self.compacted - 1))
-        assert self.api.range(PODS, prefix_end(PODS), rev=self.compacted).kvs == \
+        expect_status(COMPACTED, lambda: self.api.range(PODS, prefix_end(PODS), revision=self.compacted - 1))
+        assert list(self.api.range(PODS, prefix_end(PODS), revision=self.compacted).kvs) == \
             self.store.sorted(PODS, self.store.at(self.compacted))
         return f'compacted at {self.compacted}'
 
@@ -265,12 +266,15 @@ class Scenario:
 
     def end(self):
         s = self.store
-        assert self.api.range(ALL, prefix_end(ALL)).kvs == s.sorted(ALL)
-        self.watches.wait(s.rev)
-        counts = self.watches.finish()
-        self.watches.compare(s.events)
+        assert list(self.api.range(ALL, prefix_end(ALL)).kvs) == s.sorted(ALL)
+        for watch in self.watches:
+            watch.wait(s.rev)
+            watch.stop()
+            watch.join()
+            watch.compare(s.events)
+        counts = sum((watch.counts for watch in self.watches), collections.Counter())
         assert counts['events'] and counts['progress'] and counts['bookmarks'] and counts['reconnects'], counts
-        return f'{len(s.events)} changes; {len(self.watches.specs)} watches received exactly these: {counts}'
+        return f'{len(s.events)} changes; {len(self.watches)} watches received exactly these: {counts}'
 
 
 class Compactor(threading.Thread):
@@ -280,7 +284,7 @@ class Compactor(threading.Thread):
 
     def __init__(self, ports, number):
         super().__init__(daemon=True)
-        self.api, self.number = Api(lambda: ports), number
+        self.api, self.number = Api(ports), number
         self.won, self.compacted, self.error = [], [], None
 
     def run(self):
@@ -293,16 +297,15 @@ class Compactor(threading.Thread):
             self.error = e
 
     def round(self, version, rev):
-        body = kube.txn_body(kube.compare(kube.VERSION, COMPACT_KEY, version),
-                             kube.put_op(COMPACT_KEY, b'%d' % rev), kube.range_op(COMPACT_KEY))
-        r = kube.Txn(self.api.call_once(kube.KV + 'Txn', body))
+        unchanged = compare(COMPACT_KEY, result='EQUAL', version=version)
+        r = self.api.call_once(KV + 'Txn', txn([unchanged], [op_put(COMPACT_KEY, b'%d' % rev)], [op_range(COMPACT_KEY)]))
         if not r.succeeded:
-            return r.failure_kv().version, r.rev
+            return failure_kv(r).version, r.header.revision
         self.won.append(version)
         if rev != 0:
-            self.api.call_once(kube.KV + 'Compact', field(1, rev))
+            self.api.call_once(KV + 'Compact', revision=rev)
             self.compacted.append(rev)
-        return version + 1, r.rev
+        return version + 1, r.header.revision
 
 
 def replay(c, disturbances):

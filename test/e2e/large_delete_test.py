@@ -4,23 +4,22 @@ result.
 import threading
 import time
 
-from abuse import MANY, RANGE, TXN, put
+from abuse import MANY
+from api import KV, op_delete, op_put, txn
 from cairn_test import until
-from h2client import field
+from grpc_client import Client
 from swarm import AbuseRun, cluster_of
-from watch_stream import WatchStream, fields
+from watch_stream import WatchStream
 
 KEYS = 40_000  # takes 20 apply steps
-DELETE = '/etcdserverpb.KV/DeleteRange'
-COUNT = MANY + field(7, 1) + field(9, 1)  # serializable, count_only
 
 
 def counts_until(endpoint, done):
     """Polls one member until `done` is set. Returns the set of (revision, count) pairs seen."""
-    p, seen = endpoint.peer(), set()
+    p, seen = Client(endpoint.port), set()
     while not done.is_set():
-        f = dict(fields(p.request(RANGE, COUNT)))
-        seen.add((dict(fields(f[1]))[3], f.get(4, 0)))
+        r = p.call(KV + 'Range', key=MANY[0], range_end=MANY[1], serializable=True, count_only=True)
+        seen.add((r.header.revision, r.count))
     p.close()
     return seen
 
@@ -45,11 +44,9 @@ def test_large_delete_is_atomic(t):
         threads = readers(c.endpoints, done, seen)
         for r in threads:
             r.start()
-        p = c.endpoints[0].peer()
-        deletes = field(2, field(3, MANY)) + field(2, field(2, put(b'other', b'told')))  # and a put, in one revision
-        answer = dict(fields(p.request(TXN, deletes)))
-        rev = dict(fields(answer[1]))[3]
-        assert dict(fields(p.request(DELETE, MANY))).get(2, 0) == 0
+        p = Client(c.endpoints[0].port)
+        rev = p.call(KV + 'Txn', txn(success=[op_delete(*MANY), op_put(b'other', b'told')])).header.revision
+        assert p.call(KV + 'DeleteRange', key=MANY[0], range_end=MANY[1]).deleted == 0
         until('all members have applied the delete', lambda: min(s['header']['revision'] for s in c.status().values()) >= rev)
         time.sleep(0.2)
         done.set()
@@ -59,6 +56,6 @@ def test_large_delete_is_atomic(t):
         assert {n for _, n in member_counts} <= {0, KEYS}, sorted(member_counts)
         assert all((n == 0) == (at >= rev) for at, n in member_counts), (rev, sorted(member_counts))
     response = watch.read()
-    assert len(response.events) == KEYS and {e['kv']['mod'] for e in response.events} == {rev}
-    assert other.read().events[0]['kv']['mod'] == rev
+    assert len(response.events) == KEYS and {e.kv.mod_revision for e in response.events} == {rev}
+    assert other.read().events[0].kv.mod_revision == rev
     c.assert_equal()

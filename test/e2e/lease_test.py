@@ -7,11 +7,10 @@ import json
 import re
 import subprocess
 
-import h2raw as h2
-from abuse import TXN, put
+from api import KV, op_put, txn
 from cairn_test import until
 from cluster import Cluster
-from h2client import field
+from grpc_client import Client
 
 CTLS = ('cairnctl', 'debian-etcdctl')
 SHORT_TTL_S = 8  # for a lease that must both survive a few commands and expire within the test
@@ -138,11 +137,9 @@ def test_very_many_keys(t):
     count = 20_000
     c = Cluster(t).start()
     lease, _ = grant(c.ctl, 3000)
-    lease_field = field(3, int(lease, 16))
-    p = h2.Peer(('127.0.0.1', c.leader().client_port))
+    p = Client(c.leader().client_port)
     for at in range(0, count, 125):
-        p.request(TXN, b''.join(field(2, field(2, put(b'%07d' % (i * 7919 % count), b'') + lease_field))
-                                for i in range(at, at + 125)))
+        p.call(KV + 'Txn', txn(success=[op_put(b'%07d' % (i * 7919 % count), b'', lease=int(lease, 16)) for i in range(at, at + 125)]))
     p.close()
     for m in c.members:
         got = json.loads(c.ctl('lease', 'timetolive', lease, '--keys', '-w', 'json', members=[m])[0])

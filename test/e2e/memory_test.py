@@ -2,10 +2,10 @@
 --memory-limit.
 """
 import h2raw as h2
+from api import WATCH, create_watch, pb
 from cairn_test import until
-from h2client import field
+from grpc_client import Client
 
-WATCH = '/etcdserverpb.Watch/Watch'
 KEYS, VALUE = 300, 100_000
 OWN_WATCHES = 1024  # LIMIT_WATCHES_GUARANTEED
 
@@ -13,15 +13,12 @@ OWN_WATCHES = 1024  # LIMIT_WATCHES_GUARANTEED
 def test_a_burst_of_large_lists(t):
     """100 concurrent lists of 30 MB each, half of which are not read."""
     s = t.server(args=['--page-cache', str(1 << 20)]).start()  # a larger cache would legitimately stay allocated
-    writer = h2.Peer(('127.0.0.1', s.client_port))
-    for i in range(KEYS):
-        writer.request('/etcdserverpb.KV/Put', field(1, b'large/%d' % i) + field(2, bytes(VALUE)))
+    Client(s.client_port).fill(b'large/', KEYS, bytes(VALUE), batch=1)
     before = s.memory_mib()
-    readers = [h2.Peer(('127.0.0.1', s.client_port)) for _ in range(100)]
+    readers = [h2.Peer(s.client_port, window=h2.WINDOW_MAX) for _ in range(100)]
     peak = 0
     for p in readers:
-        p.send(h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big')))
-        p.call(field(1, b'large/') + field(2, b'large0'))
+        p.call(pb.RangeRequest(key=b'large/', range_end=b'large0'))
     for i, p in enumerate(readers):
         got = 0
         while i % 2 == 0 and got < KEYS * VALUE:
@@ -29,7 +26,7 @@ def test_a_burst_of_large_lists(t):
         peak = max(peak, s.memory_mib())
         if i % 20 == 0:
             s.ctl('put', 'mine', str(i))
-    for p in [writer, *readers]:
+    for p in readers:
         p.close()
     assert peak < before + 128  # the limit of unread responses
     until('memory is released', lambda: s.memory_mib() < before + 24)
@@ -38,14 +35,13 @@ def test_a_burst_of_large_lists(t):
 def test_client_that_never_reads(t):
     """Responses do not accumulate, because the member stops reading further requests."""
     s = t.server().start()
-    h2.Peer(('127.0.0.1', s.client_port)).request('/etcdserverpb.KV/Put', field(1, b'a') + field(2, bytes(60_000)))
+    Client(s.client_port).put(b'a', bytes(60_000))
     before = s.memory_mib()
-    p = h2.Peer(('127.0.0.1', s.client_port), receive_buffer=4096)
-    p.send(h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big')))
+    p = h2.Peer(s.client_port, receive_buffer=4096, window=h2.WINDOW_MAX)
     p.s.settimeout(2)
     try:
         for _ in range(20_000):
-            p.call(field(1, b'a'))
+            p.call(pb.RangeRequest(key=b'a'))
     except TimeoutError:
         pass  # backpressure: the member stopped reading
     print(f'  {before:.0f} MiB, then {s.memory_mib():.0f}')
@@ -55,7 +51,7 @@ def test_client_that_never_reads(t):
 
 
 def watch(p, sid, count):
-    one = h2.message(field(1, field(1, b'a')))
+    one = h2.message(create_watch(b'a'))
     for _ in range(count):
         p.wait_window(sid, len(one))
         p.send(h2.frame(h2.DATA, 0, sid, one))
@@ -67,7 +63,7 @@ def test_above_the_limit(t):
     """
     s = t.server(args=['--memory-limit', str(1 << 20)]).start()
     until('short', lambda: 'memory usage exceeds the limit' in s.log())
-    greedy, other = (h2.Peer(('127.0.0.1', s.client_port)) for _ in range(2))
+    greedy, other = (h2.Peer(s.client_port) for _ in range(2))
     sid = greedy.open(path=WATCH)
     watch(greedy, sid, OWN_WATCHES + 100)
     until('refused', lambda: 'client exceeded its fair share' in s.log() and '"watches"' in s.log())

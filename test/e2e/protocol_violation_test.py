@@ -11,6 +11,7 @@ import threading
 import pytest
 
 import h2raw as h2
+from api import pb
 from cairn_test import OUTER_ENV, Skip
 
 RANGE_A = b'\x0a\x01a'
@@ -30,7 +31,7 @@ def address(server):
 
 def assert_serving(server):
     """Checks that a request on a new connection succeeds."""
-    p = h2.Peer(address(server))
+    p = h2.Peer(server.client_port)
     _, body = p.answer(p.call(RANGE_A))
     assert body[:1] == b'\0' and len(body) >= 7, body
     p.close()
@@ -161,7 +162,7 @@ CASES = {
 def test_h2(t, case):
     """Runs one case on its own server and connection, and checks that the server still serves afterward."""
     s = t.server().start()
-    p = h2.Peer(address(s))
+    p = h2.Peer(s.client_port)
     CASES[case](p)
     p.close()
     assert_serving(s)
@@ -172,7 +173,7 @@ def test_h2_preface(t):
     """A connection that is neither HTTP/2 nor HTTP/1 is closed immediately."""
     s = t.server().start()
     for bad in (b'PRI * HTTP/2.0\r\n\r\nXX\r\n\r\n', b'\x16\x03\x01\x02\x00\x01\x00', b'\0' * 64, b'\r\n' * 40):
-        p = h2.Peer(address(s), preface=bad, hello=False)
+        p = h2.Peer(s.client_port, preface=bad, hello=False)
         if bad[0:3] != b'PRI':
             p.send(b'\r\n\r\n')
         try:
@@ -188,7 +189,7 @@ def test_h2_response_respects_flow_control(t):
     """With a stream window that opens one byte at a time, the server never exceeds it and loses nothing."""
     s = t.server().start()
     s.ctl('put', 'a', 'x' * 300)
-    p = h2.Peer(address(s), hello=False)
+    p = h2.Peer(s.client_port, hello=False)
     p.send(h2.settings((4, 1)))
     sid = p.call(RANGE_A)
     body, allowed = b'', 1
@@ -209,7 +210,7 @@ def test_h2_response_respects_flow_control(t):
 def test_h2_more_than_the_window(t):
     """A sender that ignores the server's window gets FLOW_CONTROL_ERROR, regardless of the data."""
     s = t.server().start()
-    p = h2.Peer(address(s))
+    p = h2.Peer(s.client_port)
     sid = p.open()
     for _ in range(2000):
         if not p.send(F(h2.DATA, 0, sid, bytes(16384))):
@@ -221,7 +222,7 @@ def test_h2_more_than_the_window(t):
 def test_malformed_grpc_messages(t):
     """Invalid gRPC framing and messages end the call with trailers and no body. The connection stays open."""
     s = t.server().start()
-    p = h2.Peer(address(s))
+    p = h2.Peer(s.client_port)
     bodies = {
         'compressed without encoding': h2.message(RANGE_A, compressed=1),
         'a prefix of 4 GiB': h2.message(b'abc', length=0xffffffff),
@@ -249,7 +250,7 @@ def test_malformed_grpc_messages(t):
 
 def flood(server, make, count, batch=200):
     """Sends `count` frames without reading. Returns when all are sent or the server has closed the connection."""
-    p = h2.Peer(address(server), receive_buffer=4096)
+    p = h2.Peer(server.client_port, receive_buffer=4096)
     p.s.settimeout(5)
     try:
         for i in range(0, count, batch):
@@ -332,7 +333,7 @@ def test_flood_half_messages_many_connections(t):
     make = (lambda i: F(h2.HEADERS, 4, 2 * i + 1, h2.request('/etcdserverpb.KV/Put')) +
             F(h2.DATA, 0, 2 * i + 1, h2.message(bytes(15000), length=1_000_000)))
     for _ in range(200):
-        p = h2.Peer(address(s))
+        p = h2.Peer(s.client_port)
         p.s.settimeout(0.2)
         try:
             for i in range(0, 240, 20):
@@ -434,11 +435,11 @@ def test_list_never_read(t):
     """Some clients request all keys and never read the response, while others write, read and list."""
     mib = 1024 if LONG else 96
     s = t.server(args=('--quota-backend-bytes', str(4 << 30))).start()
-    p = h2.Peer(address(s))
+    p = h2.Peer(s.client_port)
     value = bytes(1 << 20)
     for i in range(mib):
         key = b'big/%05d' % i
-        put = b'\x0a' + bytes([len(key)]) + key + b'\x12' + h2.number_varint(len(value)) + value
+        put = pb.PutRequest(key=key, value=value)
         sid = p.open(path='/etcdserverpb.KV/Put')
         data = h2.message(put)
         for at in range(0, len(data), 16384):
@@ -451,7 +452,7 @@ def test_list_never_read(t):
     before = rss_kib(s)
     non_readers = []
     for _ in range(20):
-        q = h2.Peer(address(s), hello=False, receive_buffer=4096)
+        q = h2.Peer(s.client_port, hello=False, receive_buffer=4096)
         q.send(h2.settings((4, 0x7fffffff)) + F(h2.WINDOW, 0, 0, struct.pack('>I', 0x7fff0000)))
         for _ in range(5):
             q.call(b'\x0a\x04big/\x12\x04big0')
@@ -474,7 +475,7 @@ def test_list_never_read(t):
     grown = rss_kib(s) - before
     print(f'  {mib} MiB, 100 lists unread: {grown // 1024} MiB more')
     assert grown < 200 * 1024, grown
-    q = h2.Peer(address(s), hello=False)
+    q = h2.Peer(s.client_port, hello=False)
     q.send(h2.settings((4, 0x7fffffff)) + F(h2.WINDOW, 0, 0, struct.pack('>I', 0x7fff0000)))
     _, body = q.answer(q.call(b'\x0a\x04big/\x12\x04big0'))
     assert len(body) > mib << 20

@@ -1,20 +1,21 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that one client of `grpc-proxy` cannot use up its memory, its CPU or its streams to the members."""
+import contextlib
 import re
 import shutil
 from pathlib import Path
 
 import pytest
 
+import h2raw
+from api import KV, LEASE, MAINTENANCE, WATCH, create_watch, op_put, op_range, pb, txn
 from cairn_test import memory_mib, until
-from grpc_client import Client, ConnectionLost
+from grpc_client import Client
 from proxy import Proxy
-from requests_raw import KV, message, op_put, op_range, txn
 
-KEEP_ALIVE, WATCH = '/etcdserverpb.Lease/LeaseKeepAlive', '/etcdserverpb.Watch/Watch'
 TOO_MANY = (8, 'etcdserver: too many requests')
 INTERNAL = 13
-KEY = message((1, b'a'))
+KEY = pb.RangeRequest(key=b'a')
 
 
 def start(t, value_bytes=1):
@@ -26,33 +27,28 @@ def start(t, value_bytes=1):
 
 def outcomes(client, numbers):
     """Opens the windows of the calls and reads them to their end. Returns their statuses."""
-    streams = [client.streams[n] for n in numbers]
     for n in numbers:
         client.grow(n, 1 << 30)
-    while any(s.status is None for s in streams):
-        client.pump()
-        for s in streams:
-            s.take()
-    return [s.status for s in streams]
+    return [client.wait(n).status for n in numbers]
 
 
 @pytest.mark.parametrize('method', ['Range', 'RangeStream'])
 def test_unread_reads(t, method):
     _, p = start(t, 1 << 20)
-    silent, other, numbers = Client(p.port, window=0), Client(p.port), []
+    silent, other, numbers = h2raw.Peer(p.port, window=0), Client(p.port), []
     for _ in range(400):
-        numbers.append(silent.open(KV + method, KEY))
-        assert len(other.call(KV + 'Range', KEY)) > 1 << 20  # also keeps the member's queue short
+        numbers.append(silent.call(KEY, KV + method))
+        assert len(other.call(KV + 'Range', KEY).kvs[0].value) == 1 << 20  # also keeps the member's queue short
     assert memory_mib(p.process) < 200
     assert set(outcomes(silent, numbers)) == {(0, ''), TOO_MANY}
-    assert outcomes(silent, [silent.open(KV + method, KEY)]) == [(0, '')]
+    assert outcomes(silent, [silent.call(KEY, KV + method)]) == [(0, '')]
 
 
 def test_burst_of_reads(t):
     """The member interleaves its responses, so the proxy must charge them before they are complete."""
     _, p = start(t, 1 << 20)
-    client = Client(p.port, window=0)
-    assert set(outcomes(client, [client.open(KV + 'Range', KEY) for _ in range(1000)])) == {(0, ''), TOO_MANY}
+    client = h2raw.Peer(p.port, window=0)
+    assert set(outcomes(client, [client.call(KEY, KV + 'Range') for _ in range(1000)])) == {(0, ''), TOO_MANY}
     peak_kib = re.search(r'VmHWM:\s*(\d+)', Path(f'/proc/{p.process.pid}/status').read_text())[1]
     assert int(peak_kib) < 250 << 10
 
@@ -64,9 +60,9 @@ def test_paused_streams_are_charged(t):
     proxy's connection might be reached first. The client's queues alone stay below the proxy's limit of 64 MiB.
     """
     s, p = start(t, 400 << 10)
-    silent = Client(p.port, window=0)
+    silent = h2raw.Peer(p.port, window=0)
     for count in range(1, 100):
-        silent.open('/etcdserverpb.Maintenance/Snapshot', b'')
+        silent.call(b'', MAINTENANCE + 'Snapshot')
         until('the snapshot is sent or rejected', lambda: s.log().count('successfully sent database snapshot') == count or 'unread responses' in p.log())
         if 'unread responses' in p.log():
             break
@@ -77,10 +73,10 @@ def test_paused_streams_are_charged(t):
 def test_unread_writes(t):
     """A write that is rejected as retryable was not applied, and every other one was."""
     s, p = start(t, 1 << 20)
-    silent, other, numbers = Client(p.port, window=0), Client(p.port), []
+    silent, other, numbers = h2raw.Peer(p.port, window=0), Client(p.port), []
     for _ in range(20):
-        numbers += [silent.open(KV + 'Txn', txn(success=[op_put(b'n', b'x'), op_range(b'a')])) for _ in range(20)]
-        other.call(KV + 'Put', message((1, b'other')))
+        numbers += [silent.call(txn(success=[op_put(b'n', b'x'), op_range(b'a')]), KV + 'Txn') for _ in range(20)]
+        other.put(b'other', b'')
     assert memory_mib(p.process) < 300
     statuses = outcomes(silent, numbers)
     applied = [code for code, text in statuses if text != TOO_MANY[1]]  # the member rejects with another code
@@ -88,16 +84,13 @@ def test_unread_writes(t):
     assert s.json('get', 'n')['kvs'][0]['version'] == len(applied)
 
 
-def open_streams(port, count, path=KEEP_ALIVE, body=message((1, 5)), headers=lambda i: ()):
+def open_streams(port, count, path=LEASE + 'LeaseKeepAlive', body=pb.LeaseKeepAliveRequest(ID=5), headers=lambda i: ()):
     """Opens streams on a new connection, and waits until each has a response or the connection is evicted."""
-    client = Client(port)
-    try:
+    client = h2raw.Peer(port, window=1 << 30)
+    with contextlib.suppress(ConnectionError):
         for at in range(0, count, 500):
-            batch = [client.streams[client.open(path, body, end=False, headers=headers(i))] for i in range(at, at + 500)]
-            while not all(s.messages or s.status for s in batch):
-                client.pump()
-    except ConnectionLost as e:
-        assert 'timed out' not in str(e)
+            for sid in [client.call(body, path, 0, headers(i)) for i in range(at, at + 500)]:
+                client.wait_for_data(sid)
     return client
 
 
@@ -105,7 +98,7 @@ def open_streams(port, count, path=KEEP_ALIVE, body=message((1, 5)), headers=lam
 def test_one_client_cannot_take_all_upstream_streams(t, kind):
     """A member accepts 32,768 streams per connection. Watches with different tokens cannot share one."""
     s, p = start(t)
-    args = () if kind == 'keep-alive' else (WATCH, message((1, KEY)))
+    args = () if kind == 'keep-alive' else (WATCH, create_watch(b'a'))
     clients = [open_streams(p.port, 17_000, *args, headers=lambda i: [('token', f'{k}.{i}')]) for k in range(2)]
     p.ctl('put', 'a', 'b')
     assert 'forwarded calls' in p.log() and 'open streams' not in s.log()
@@ -115,8 +108,8 @@ def test_one_client_cannot_take_all_upstream_streams(t, kind):
 
 def test_anonymous_watches_are_not_forwarded_calls(t):
     _, p = start(t)
-    client = open_streams(p.port, 13_000, WATCH, message((1, KEY)), lambda i: [('hasleader', 'true')])
-    assert all(s.messages and s.status is None for s in client.streams.values())
+    client = open_streams(p.port, 13_000, WATCH, create_watch(b'a'), lambda i: [('hasleader', 'true')])
+    assert len(client.streams) == 13_000 and all(s.messages and s.status is None for s in client.streams.values())
 
 
 def test_opening_streams_costs_linear_work(t):

@@ -9,10 +9,10 @@ import threading
 import time
 
 import watch_scenarios
+from api import KV
 from cairn_test import HANG_S, Server, free_port, until
 from cluster import Cluster
-from grpc_call import Call
-from h2client import field
+from grpc_client import Client
 from http_raw import request
 from proxy import READY, Proxy
 from watch_stream import WatchStream, short
@@ -197,13 +197,13 @@ def test_namespace(t):
     s.ctl('put', 'outside', '1')
     s.ctl('put', 'ns0', 'just behind')
     w = WatchStream(p.port)
-    w.create(b'\0', b'\0', prev=True)
+    w.create(b'\0', b'\0', prev_kv=True)
     assert w.read().created
     run_basic_commands(p, t)
     keys = p.ctl('get', '', '--prefix', '--keys-only')[0].split()
     assert keys == ['a', 'big0', 'big1', 'big2', 'big3'], keys
     assert s.ctl('get', '', '--prefix', '--keys-only')[0].split() == [f'ns/{k}' for k in keys] + ['ns0', 'outside']
-    got = [short(e) for e in w.read().events + w.read().events]
+    got = [short(e) for e in [*w.read().events, *w.read().events]]
     assert got == ['PUT a=1@4', 'PUT a=2@5 (was 1@4)'], got
     assert p.ctl('del', '', '--prefix')[0] == '5\n'
     assert s.ctl('get', '', '--prefix', '--keys-only')[0].split() == ['ns0', 'outside']
@@ -220,7 +220,7 @@ def test_watches_are_shared(t):
     s.ctl('put', 'k', '0')
     streams = [WatchStream(p.port) for _ in range(50)]
     for i, w in enumerate(streams):
-        w.create(b'k', b'l', rev=0 if i % 2 else 2)
+        w.create(b'k', b'l', start_revision=0 if i % 2 else 2)
     for w in streams:
         assert w.read().created
     s.ctl('put', 'k', '1')
@@ -250,7 +250,7 @@ def test_a_slow_client_costs_the_others_nothing(t):
     for w in (quick, slow):  # 6 MB exceeds the proxy's buffer for one client
         revs = []
         while len(revs) < count:
-            revs += [e['kv']['mod'] for e in w.read().events]
+            revs += [e.kv.mod_revision for e in w.read().events]
         assert revs == list(range(2, count + 2)), revs
 
 
@@ -274,9 +274,7 @@ def test_require_leader_watch_ends_without_a_leader(t):
 def test_too_large(t):
     s = t.server().start()
     p = Proxy(t, 'grpc-proxy', s.endpoint)
-    call = Call(p.port, '/etcdserverpb.KV/Put', field(1, b'k') + field(2, b'v' * 3000000))
-    assert call.next() is None
-    assert call.status() == (8, 'trying to send message larger than max (3000008 vs. 1572864)')
+    assert Client(p.port).outcome(KV + 'Put', key=b'k', value=b'v' * 3000000) == (8, 'trying to send message larger than max (3000008 vs. 1572864)')
 
 
 def test_tls(t):

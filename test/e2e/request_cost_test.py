@@ -5,12 +5,12 @@ import socket
 import time
 
 import h2raw
+from api import AUTH, ELECTION, HEALTH, KV, LEASE, LOCK, WATCH, compare, field, op_put, op_range, op_txn, pb, tree, txn
 from cairn_test import HANG_S, ROOT, free_port, until
 from cluster import Cluster
-from grpc_client import Client, Status
-from h2client import tls_context
+from grpc_client import Client, user
+from h2raw import tls_context
 from http_raw import Request, post
-from requests_raw import AUTH, KV, VALUE, Caller, compare, message, op_put, op_range, op_txn, tree, txn, user
 
 ANONYMOUS = (3, 'etcdserver: user name is empty')
 DENIED = (7, 'etcdserver: permission denied')
@@ -18,57 +18,57 @@ DENIED = (7, 'etcdserver: permission denied')
 
 def test_unauthorized_requests_never_reach_the_log(t):
     cluster = Cluster(t, args=['--bcrypt-cost=4']).start()
-    first = Caller(cluster.members[0].client_port)
+    first = Client(cluster.members[0].client_port)
     first.fill(b'k', 4000)
-    first.add_user(b'nobody')
+    first.add_user('nobody')
     first.enable_auth()
     port = cluster.members[0].client_port
-    root, unprivileged = user(port, b'root'), user(port, b'nobody')
+    root, unprivileged = user(port, 'root'), user(port, 'nobody')
     requests = [
-        (KV + 'Put', message((1, b'k'), (2, b'x' * 1_000_000))),
-        (KV + 'DeleteRange', message((1, b'k'), (2, b'l'), (3, 1))),
+        (KV + 'Put', pb.PutRequest(key=b'k', value=b'x' * 1_000_000)),
+        (KV + 'DeleteRange', pb.DeleteRangeRequest(key=b'k', range_end=b'l', prev_kv=True)),
         (KV + 'Txn', txn(success=tree(op_txn(txn([compare(b'k', b'l')])), 30, 30, 30))),
-        (AUTH + 'UserAdd', message((1, b'u' * 30_000), (2, b'password'))),
-        (AUTH + 'UserChangePassword', message((1, b'root'), (3, b'x' * 100_000))),
-        (AUTH + 'UserGet', message((1, b'u' * 100_000))),
-        (AUTH + 'RoleAdd', message((1, b'r' * 30_000))),
+        (AUTH + 'UserAdd', pb.AuthUserAddRequest(name='u' * 30_000, password='password')),
+        (AUTH + 'UserChangePassword', pb.AuthUserChangePasswordRequest(name='root', hashedPassword='x' * 100_000)),
+        (AUTH + 'UserGet', pb.AuthUserGetRequest(name='u' * 100_000)),
+        (AUTH + 'RoleAdd', pb.AuthRoleAddRequest(name='r' * 30_000)),
         (AUTH + 'AuthDisable', b''),
     ]
     before = root.log_position()
     for member in cluster.members:
-        anonymous, denied = Caller(member.client_port), Caller(member.client_port, unprivileged.headers[0][1])
+        anonymous, denied = Client(member.client_port), Client(member.client_port, unprivileged.token)
         for path, body in requests:
             assert anonymous.outcome(path, body) == ANONYMOUS, path
             assert denied.outcome(path, body) == DENIED, path
-        assert anonymous.outcome(KV + 'Txn', txn(success=tree(op_txn(b''), 30, 30))) == ANONYMOUS
-        for path in ('/v3lockpb.Lock/Lock', '/v3lockpb.Lock/Unlock', '/v3electionpb.Election/Campaign'):
-            assert anonymous.outcome(path, message((1, b'n' * 100_000), (2, 7)))[1] == ANONYMOUS[1], path
+        assert anonymous.outcome(KV + 'Txn', txn(success=tree(op_txn(txn()), 30, 30))) == ANONYMOUS
+        for path in (LOCK + 'Lock', LOCK + 'Unlock', ELECTION + 'Campaign'):
+            assert anonymous.outcome(path, pb.LockRequest(name=b'n' * 100_000, lease=7))[1] == ANONYMOUS[1], path
         assert anonymous.outcome(AUTH + 'AuthStatus')[0] == 0
     assert root.log_position() == before
 
 
 def test_names_that_the_database_cannot_store_are_not_proposed(t):
-    c = Caller(t.server().start().client_port)
+    c = Client(t.server().start().client_port)
     for method, kind in (('UserAdd', 'user'), ('RoleAdd', 'role')):
-        assert c.outcome(AUTH + method, message((1, b'n' * 32768)))[0] == 0
+        assert c.outcome(AUTH + method, name='n' * 32768)[0] == 0
         before = c.log_position()
-        assert c.outcome(AUTH + method, message((1, b'n' * 32769))) == (3, f'{kind} name is too long: use at most 32768 bytes')
+        assert c.outcome(AUTH + method, name='n' * 32769) == (3, f'{kind} name is too long: use at most 32768 bytes')
         assert c.log_position() == before
 
 
 def test_the_work_of_a_txn_is_limited_in_every_branch(t):
-    c = Caller(t.server().start().client_port)
+    c = Client(t.server().start().client_port)
     c.fill(b'k', 20_000)
     c.put(b'v', b'1')
     before = c.log_position()
-    scans = [op_txn(txn([compare(b'k', b'l')])), op_range(b'k', b'l', (4, 2), (9, 1)),
-             op_range(b'k', b'l', (3, 1), (10, 1 << 40))]
+    scans = [op_txn(txn([compare(b'k', b'l')])), op_range(b'k', b'l', revision=2, count_only=True),
+             op_range(b'k', b'l', limit=1, min_mod_revision=1 << 40)]
     for op in scans:
-        for first in (compare(b'v', target=VALUE), compare(b'missing')):
+        for first in (compare(b'v', target='VALUE'), compare(b'missing')):
             code, text = c.outcome(KV + 'Txn', txn([first], tree(op, 40, 40), [op_put(b'a', b'b')]))
             assert code == 8 and 'so many keys' in text, (code, str(text)[:200])
     assert c.log_position() == before
-    assert c.outcome(KV + 'Txn', txn([compare(b'v', target=VALUE)], scans))[0] == 0
+    assert c.outcome(KV + 'Txn', txn([compare(b'v', target='VALUE')], scans))[0] == 0
 
 
 def start_tls(t, *args):
@@ -77,7 +77,7 @@ def start_tls(t, *args):
     port = free_port()
     server = t.server(args=['--cert-file', str(certs / 'server.crt'), '--key-file', str(certs / 'server.key'), *args])
     server.args += ['--listen-client-urls', f'{server.url},https://127.0.0.1:{port}']
-    return server.start(), h2raw.Peer(('127.0.0.1', port), wrap=tls_context().wrap_socket)
+    return server.start(), h2raw.Peer(port, wrap=tls_context().wrap_socket)
 
 
 def test_headers_of_json_watches_are_charged(t):
@@ -96,7 +96,7 @@ def test_headers_of_json_watches_are_charged(t):
 def test_input_of_paused_streams_is_charged(t):
     """A stream with an unknown token waits for the login to be applied, and its window is 1 MiB."""
     server, peer = start_tls(t, '--memory-limit=268435456', '--bcrypt-cost=4')
-    Caller(server.client_port).enable_auth()
+    Client(server.client_port).enable_auth()
     peer.send(h2raw.frame(h2raw.SETTINGS, h2raw.ACK, 0))
     for _ in range(40):
         stream = peer.open(headers=h2raw.request('/etcdserverpb.Watch/Watch', ('token', 'x.99999999'), scheme='https'))
@@ -121,12 +121,12 @@ def test_health_checks_cannot_fill_the_request_queue(t):
     checks = b''.join(h2raw.frame(h2raw.HEADERS, h2raw.END_HEADERS | h2raw.END_STREAM, stream, head) +
                       h2raw.frame(h2raw.RST, 0, stream, cancel) for stream in range(1, 10_000, 2))
     for _ in range(14):  # 70,000 checks; the queue holds 65,536 requests
-        peer = h2raw.Peer(('127.0.0.1', port), wrap=tls_context().wrap_socket)
+        peer = h2raw.Peer(port, wrap=tls_context().wrap_socket)
         peer.send(checks)
         peer.alive()
         peer.close()
     assert member.get('/livez')[:2] == (200, 'ok\n')
-    assert Caller(member.client_port).outcome(KV + 'Range', message((1, b'k'), (7, 1)))[0] == 0
+    assert Client(member.client_port).outcome(KV + 'Range', key=b'k', serializable=True)[0] == 0
     assert member.memory_mib() < 64
     waiting = [Request(member.client_port, 'GET', '/readyz/linearizable_read') for _ in range(3)]
     other.process.send_signal(signal.SIGCONT)
@@ -143,7 +143,7 @@ def open_calls(member, path):
 
 def send_calls(port, path, body, count):
     """Returns the connection after the member has read all calls."""
-    peer = h2raw.Peer(('127.0.0.1', port))
+    peer = h2raw.Peer(port)
     head, data = h2raw.request(path), h2raw.message(body)
 
     def acknowledged():
@@ -160,19 +160,19 @@ def send_calls(port, path, body, count):
 
 def test_anonymous_calls_cannot_fill_the_request_queue(t):
     """Without a quorum they wait in the queue. Each connection stays within the share that it has when it is opened."""
-    calls = [('/v3lockpb.Lock/Lock', message((1, b'l'), (2, 7))), (KV + 'Range', message((1, b'k'))),
-             ('/etcdserverpb.Lease/LeaseKeepAlive', message((1, 7))), (AUTH + 'Authenticate', message((1, b'root'), (2, b'x')))]
+    calls = [(LOCK + 'Lock', pb.LockRequest(name=b'l', lease=7)), (KV + 'Range', pb.RangeRequest(key=b'k')),
+             (LEASE + 'LeaseKeepAlive', pb.LeaseKeepAliveRequest(ID=7)), (AUTH + 'Authenticate', pb.AuthenticateRequest(name='root', password='x'))]
     cluster = Cluster(t, size=2, args=['--bcrypt-cost=4', '--election-timeout=5000']).start()
-    Caller(cluster.members[0].client_port).enable_auth()
+    Client(cluster.members[0].client_port).enable_auth()
     for path, body in calls:
         member = until('a leader', lambda: [m for m in cluster.members if 'etcd_server_is_leader 1' in m.get('/metrics')[1]])[0]
         other = next(m for m in cluster.members if m is not member)
-        root = user(member.client_port, b'root')
+        root = user(member.client_port, 'root')
         root.put(b'k', b'v')
         other.process.send_signal(signal.SIGSTOP)
         peers = [send_calls(member.client_port, path, body, count) for count in (30_000, 24_000, 16_000)]
         assert member.get('/livez')[0] == 200, path
-        assert root.outcome(KV + 'Range', message((1, b'k'), (7, 1)))[0] == 0, path
+        assert root.outcome(KV + 'Range', key=b'k', serializable=True)[0] == 0, path
         assert 'Lock' not in path or member.memory_mib() < 100
         for peer in peers:
             peer.close()
@@ -198,19 +198,13 @@ def test_concurrent_scrapes_share_one_rendering(t):
 
 def test_one_connection_cannot_fill_the_login_queue(t):
     port = t.server().start().client_port
-    Caller(port).enable_auth()
-    flood = Caller(port)
-    streams = [flood.start(AUTH + 'Authenticate', message((1, b'root'), (2, b'wrong%d' % i))) for i in range(3000)]
-    try:
-        flood.finish(streams[-1])
-    except Status as e:
-        assert 'too many requests' in e.details, e.details
-    else:
-        raise AssertionError('a login with a wrong password succeeded')
-    other = Caller(port)
-    for s in [other.start(AUTH + 'Authenticate', message((1, b'root'), (2, b'root'))) for _ in range(20)]:
-        other.finish(s)
-    assert flood.outcome('/grpc.health.v1.Health/Check')[0] == 0
+    Client(port).enable_auth()
+    flood, other = h2raw.Peer(port), Client(port)
+    streams = [flood.call(pb.AuthenticateRequest(name='root', password=f'wrong{i}'), AUTH + 'Authenticate') for i in range(3000)]
+    assert 'too many requests' in flood.wait(streams[-1]).status[1]
+    for call in [other.start(AUTH + 'Authenticate', name='root', password='root') for _ in range(20)]:
+        call.result()
+    assert flood.wait(flood.call(b'', HEALTH + 'Check')).status[0] == 0
     assert flood.streams[streams[500]].status is None  # the other connection did not wait for the backlog
 
 
@@ -219,18 +213,17 @@ def test_streams_that_end_while_their_token_waits(t):
     cluster = Cluster(t, args=['--bcrypt-cost=4', '--heartbeat-interval=20', '--election-timeout=150']).start()
     leader = cluster.leader()
     member = next(m for m in cluster.members if m is not leader)
-    Caller(member.client_port).enable_auth()
-    client = Client(member.client_port)
-    headers = [('hasleader', 'true'), ('token', 'a.999999999')]
-    for path in ('/etcdserverpb.Lease/LeaseKeepAlive', '/etcdserverpb.Watch/Watch'):
-        client.open(path, message((1, 1)), end=False, headers=headers)
-    client.call('/etcdserverpb.Auth/AuthStatus', b'')  # the member has started the streams
+    Client(member.client_port).enable_auth()
+    peer, headers = h2raw.Peer(member.client_port), [('hasleader', 'true'), ('token', 'a.999999999')]
+    streams = [peer.call(field(1, 1), path, 0, headers) for path in (LEASE + 'LeaseKeepAlive', WATCH)]
+    assert peer.wait(peer.call(b'', AUTH + 'AuthStatus')).status[0] == 0  # the member has started the streams
     for m in cluster.members:
         if m is not member:
             m.kill()
-    until('all streams have ended', lambda: all(s.status for s in client.streams.values()) or client.pump())
+    for stream in streams:
+        peer.wait(stream)
     for _ in range(10):  # these calls reuse the memory of the ended ones
-        client.open('/etcdserverpb.KV/Range', end=False)
+        peer.open()
     for _ in range(30):  # longer than the wait for a token
         assert member.get('/version', timeout=10)[0] == 200
         time.sleep(0.05)

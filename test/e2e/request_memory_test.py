@@ -5,18 +5,17 @@ import signal
 
 import pytest
 
-import h2raw
+from api import KV, LEASE, compare, op_delete, op_put, op_range, op_txn, tree, txn
 from cairn_test import until
 from cluster import Cluster
-from grpc_client import Status
-from requests_raw import KV, VALUE, Caller, compare, message, op_delete, op_put, op_range, op_txn, tree, txn
-from watch_stream import WatchStream, fields
+from grpc_client import Client, Status
+from watch_stream import WatchStream
 
 LIMIT_MIB = 128
 VALUE_BYTES = 100_000
 ALL, FIRST_12_MB = (b'k/', b'k0'), (b'k/', b'k/000120')
-LIMIT, REVISION, SORT_ORDER, SORT_TARGET = 3, 4, 5, 6  # fields of RangeRequest
-BY_VALUE = (SORT_ORDER, 2), (SORT_TARGET, 4)
+DELETE_ALL = op_delete(*ALL).request_delete_range
+BY_VALUE = {'sort_order': 'DESCEND', 'sort_target': 'VALUE'}
 RESPONSE_REJECTED, WRITE_REJECTED, APPLIED = 'the response needs more memory', 'the changes need more memory', 'was applied'
 
 
@@ -29,35 +28,32 @@ def nested(ops):
 
 def cases(revision):
     """Returns (description, method, request, part of the error text or None, revisions added)."""
-    every_value = txn([compare(*ALL, target=VALUE)])
+    every_value = txn([compare(*ALL, target='VALUE')])
     creates, deletes = [op_put(b'n/%d' % i, b'') for i in range(11_000)], tree(op_delete(b'n/', b'n0'), 30, 30)
     return [
         ('value compare in the log', 'Txn', txn(success=[op_txn(every_value)]), None, 0),
         ('value compare in a read', 'Txn', every_value, None, 0),
         ('one range', 'Txn', txn(success=[op_put(b'a', b''), op_range(*FIRST_12_MB)]), None, 1),
         ('128 ranges', 'Txn', txn(success=[op_range(*FIRST_12_MB)] * 128), RESPONSE_REJECTED, 0),
-        ('128 old ranges', 'Txn', txn(success=[op_range(*FIRST_12_MB, (REVISION, revision))] * 128), RESPONSE_REJECTED, 0),
+        ('128 old ranges', 'Txn', txn(success=[op_range(*FIRST_12_MB, revision=revision)] * 128), RESPONSE_REJECTED, 0),
         ('ranges and a put', 'Txn', txn(success=[op_range(*FIRST_12_MB)] * 127 + [op_put(b'a', b'')]), RESPONSE_REJECTED, 0),
         ('unforeseen ranges and a put', 'Txn',
-         txn([compare(b'k/000000', target=VALUE)], [op_range(*FIRST_12_MB)] * 127 + [op_put(b'a', b'')]), APPLIED, 1),
-        ('sort by value', 'Range', message((1, ALL[0]), (2, ALL[1]), *BY_VALUE), RESPONSE_REJECTED, 0),
-        ('largest value', 'Txn', txn(success=[op_put(b'a', b''), op_range(*ALL, (LIMIT, 1), *BY_VALUE)]), None, 1),
-        ('delete with prev_kv', 'DeleteRange', message((1, ALL[0]), (2, ALL[1]), (3, 1)), RESPONSE_REJECTED, 0),
-        ('ignore_value', 'Txn', txn(success=nested([op_put(b'k/%06d' % i, b'', (5, 1)) for i in range(1500)])), WRITE_REJECTED, 0),
+         txn([compare(b'k/000000', target='VALUE')], [op_range(*FIRST_12_MB)] * 127 + [op_put(b'a', b'')]), APPLIED, 1),
+        ('sort by value', 'Range', op_range(*ALL, **BY_VALUE).request_range, RESPONSE_REJECTED, 0),
+        ('largest value', 'Txn', txn(success=[op_put(b'a', b''), op_range(*ALL, limit=1, **BY_VALUE)]), None, 1),
+        ('delete with prev_kv', 'DeleteRange', op_delete(*ALL, prev_kv=True).request_delete_range, RESPONSE_REJECTED, 0),
+        ('ignore_value', 'Txn', txn(success=nested([op_put(b'k/%06d' % i, b'', ignore_value=True) for i in range(1500)])), WRITE_REJECTED, 0),
         ('create and delete', 'Txn', txn(success=nested(creates) + deletes), 'duplicate key', 0),
         ('from-key delete and put', 'Txn', txn(success=[op_delete(b'z', b'\0'), op_put(b'z', b'')]), 'duplicate key', 0),
         ('create', 'Txn', txn(success=nested(creates)), None, 1),
         ('repeated deletes', 'Txn', txn(success=deletes), None, 1),
-        ('delete', 'DeleteRange', message((1, ALL[0]), (2, ALL[1])), None, 1),
+        ('delete', 'DeleteRange', DELETE_ALL, None, 1),
     ]
 
 
 def revision_of(member):
     """Returns the revision of a linearizable read, so the member has applied all earlier writes."""
-    caller = Caller(member.client_port)
-    response = until('a read succeeds', lambda: (r := caller.outcome(KV + 'Range', message((1, b'none'))))[0] == 0 and r[1][0])
-    caller.close()
-    return dict(fields(dict(fields(response))[1]))[3]
+    return until('a read succeeds', lambda: (r := Client(member.client_port).outcome(KV + 'Range', key=b'none'))[0] == 0 and r[1].header.revision)
 
 
 def check(description, cluster, revision):
@@ -84,7 +80,7 @@ def watch(port, key, end, **options):
 
 def write_long_keys(caller, count):
     for first in range(0, count, 2000):
-        caller.request(KV + 'Txn', txn(success=nested([op_put(b'k/%s%06d' % (b'p' * 400, first + i), b'') for i in range(2000)])))
+        caller.call(KV + 'Txn', txn(success=nested([op_put(b'k/%s%06d' % (b'p' * 400, first + i), b'') for i in range(2000)])))
 
 
 def check_restart(cluster, revision):
@@ -98,22 +94,19 @@ def check_restart(cluster, revision):
 def test_requests_stay_below_the_memory_limit(t, size, keys):
     c = start(t, size)
     port = c.members[0].client_port
-    writer = h2raw.Peer(('127.0.0.1', port))
-    for first in range(0, keys, 10):
-        writer.request(KV + 'Txn', txn(success=[op_put(b'k/%06d' % i, bytes(VALUE_BYTES)) for i in range(first, first + 10)]))
+    caller = Client(port)
+    caller.fill(b'k/', keys, bytes(VALUE_BYTES), batch=10)
     revision = 1 + keys // 10
     check('load', c, revision)
-    few, every = watch(port, *FIRST_12_MB, prev=True), watch(port, *ALL, prev=True)
+    few, every = watch(port, *FIRST_12_MB, prev_kv=True), watch(port, *ALL, prev_kv=True)
     for description, method, request, error, added in cases(revision):
-        caller = Caller(port)
         code, result = caller.outcome(KV + method, request)
-        caller.close()
         assert (code == 0) if error is None else (code != 0 and error in result), (description, code, str(result)[:200])
         revision += added
         check(description, c, revision)
-    assert [len(e['prev']['value']) for e in few.read().events] == [VALUE_BYTES] * 120
+    assert [len(e.prev_kv.value) for e in few.read().events] == [VALUE_BYTES] * 120
     canceled = every.read()
-    assert canceled.canceled and canceled.compacted == revision + 1 and 'previous values' in canceled.reason
+    assert canceled.canceled and canceled.compact_revision == revision + 1 and 'previous values' in canceled.cancel_reason
     check('watches with prev_kv', c, revision)
     check_restart(c, revision)
 
@@ -122,21 +115,21 @@ def test_requests_stay_below_the_memory_limit(t, size, keys):
 def test_the_largest_lease_can_end(t, prefix):
     c = start(t, 1)
     port = c.members[0].client_port
-    caller, batch = Caller(port), 2000
-    caller.request('/etcdserverpb.Lease/LeaseGrant', message((1, 1000), (2, 7)))
+    caller, batch = Client(port), 2000
+    caller.grant(1000, 7)
     for batches in itertools.count():
-        puts = [op_put(b'%s%06d' % (prefix, batches * batch + i), b'', (3, 7)) for i in range(batch)]
+        puts = [op_put(b'%s%06d' % (prefix, batches * batch + i), b'', lease=7) for i in range(batch)]
         code, text = caller.outcome(KV + 'Txn', txn(success=nested(puts)))
         if code != 0 or batches * batch >= 1_000_000:
             break
     assert 'use another lease' in text
-    assert 'use another lease' in caller.outcome(KV + 'Put', message((1, b'new'), (3, 7)))[1]
-    caller.request(KV + 'Put', message((1, prefix + b'000000'), (3, 7)))  # it is attached already
+    assert 'use another lease' in caller.outcome(KV + 'Put', key=b'new', lease=7)[1]
+    caller.put(prefix + b'000000', b'', lease=7)  # it is attached already
     check(f'{batches * batch} keys', c, batches + 2)
-    streams = [watch(port, *ALL, prev=prev) for prev in (False, True)]
-    caller.request('/etcdserverpb.Lease/LeaseRevoke', message((1, 7)))
+    streams = [watch(port, *ALL, prev_kv=prev) for prev in (False, True)]
+    caller.call(LEASE + 'LeaseRevoke', ID=7)
     for response in (stream.read() for stream in streams):
-        assert len(response.events) == batches * batch or 'previous values' in response.reason
+        assert len(response.events) == batches * batch or 'previous values' in response.cancel_reason
     check('revoke', c, batches + 3)
     check_restart(c, batches + 3)
 
@@ -144,44 +137,42 @@ def test_the_largest_lease_can_end(t, prefix):
 def test_long_keys_can_be_listed_but_not_deleted_at_once(t):
     """The index stores their common prefix once. Up to version 3.6, keys_only also returns their leases."""
     c = start(t, 1, '--compatibility-version=3.6')
-    caller = Caller(c.members[0].client_port)
+    caller = Client(c.members[0].client_port)
     write_long_keys(caller, 100_000)
     assert len(c.ctl('get', 'k/', '--prefix', '--keys-only')[0].split()) == 100_000
-    assert WRITE_REJECTED in caller.outcome(KV + 'DeleteRange', message((1, ALL[0]), (2, ALL[1])))[1]
+    assert WRITE_REJECTED in caller.outcome(KV + 'DeleteRange', DELETE_ALL)[1]
     check('list', c, 51)
 
 
 def test_stalled_watchers_do_not_each_get_a_copy_of_a_large_revision(t):
     c = start(t, 1)
     member = c.members[0]
-    writer = h2raw.Peer(('127.0.0.1', member.client_port))
-    for first in range(0, 300, 10):
-        writer.request(KV + 'Txn', txn(success=[op_put(b'k/%06d' % i, bytes(VALUE_BYTES)) for i in range(first, first + 10)]))
+    Client(member.client_port).fill(b'k/', 300, bytes(VALUE_BYTES), batch=10)
     revision = member.json('del', 'k/', '--prefix')['header']['revision']
     stalled = []
     for _ in range(8):
         stalled.append(WatchStream(member.client_port))
-        stalled[-1].create(*ALL, rev=revision, prev=True)
+        stalled[-1].create(*ALL, start_revision=revision, prev_kv=True)
         assert stalled[-1].read().created
-        small = watch(member.client_port, b'k/000000', b'', rev=revision)  # its turn comes after that watcher's
+        small = watch(member.client_port, b'k/000000', b'', start_revision=revision)  # its turn comes after that watcher's
         assert len(small.read().events) == 1
     check('stalled watchers', c, revision)
     for stream in stalled[1:]:
         stream.close()
-    assert len(watch(member.client_port, *ALL, rev=revision, prev=True).read().events) == 300  # after the first one's eviction
+    assert len(watch(member.client_port, *ALL, start_revision=revision, prev_kv=True).read().events) == 300  # after the first one's eviction
 
 
 def test_a_lagging_follower_rejects_a_large_delete(t):
     c = Cluster(t, args=['--memory-limit', str(LIMIT_MIB << 20)]).start()
     leader = c.leader()
     follower = next(m for m in c.members if m is not leader)
-    caller, late = Caller(leader.client_port), Caller(follower.client_port)
-    late.request(KV + 'Range', message((1, b'none')))
+    caller, late = Client(leader.client_port), Client(follower.client_port)
+    late.call(KV + 'Range', key=b'none')
     follower.process.send_signal(signal.SIGSTOP)
     write_long_keys(caller, 60_000)
-    calls = [late.start(KV + 'DeleteRange', message((1, ALL[0]), (2, ALL[1]))), late.start(KV + 'Txn', txn(success=[op_delete(*ALL)]))]
+    calls = [late.start(KV + 'DeleteRange', DELETE_ALL), late.start(KV + 'Txn', txn(success=[op_delete(*ALL)]))]
     follower.process.send_signal(signal.SIGCONT)
     for call in calls:
         with pytest.raises(Status, match=f'{WRITE_REJECTED}|timed out'):
-            late.finish(call)
+            call.result()
     check('rejected', c, 31)

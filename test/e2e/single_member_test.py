@@ -7,8 +7,10 @@ import re
 import threading
 import urllib.request
 
-import h2client
+import h2raw
+from api import KV, MAINTENANCE, pb
 from cairn_test import HANG_S, until
+from grpc_client import Client
 
 TXN = 'mod("k1") > "0"\n\nput k1 "changed"\nget k1\n\nput k1 "created"\n\n'
 
@@ -221,24 +223,22 @@ def test_defrag_under_reads(t):
 def test_clients_that_disconnect(t):
     """Stream resets and disconnects during large responses do not affect other clients."""
     s = t.server().start()
-    big = h2client.field(1, b'big/') + h2client.field(2, b'big0')
-    c = h2client.Client(s.client_port)
-    for i in range(40):
-        c.drain(c.call('/etcdserverpb.KV/Put', h2client.field(1, b'big/%d' % i) + h2client.field(2, b'x' * 30000)))
-    methods = {'KV/Range': big, 'KV/RangeStream': big, 'Maintenance/Snapshot': b''}
+    Client(s.client_port).fill(b'big/', 40, b'x' * 30000, batch=1)
+    big = pb.RangeRequest(key=b'big/', range_end=b'big0')
+    calls = [(big, KV + 'Range'), (big, KV + 'RangeStream'), (b'', MAINTENANCE + 'Snapshot')]
     for i in range(30):
-        for name, body in methods.items():
-            c = h2client.Client(s.client_port)
-            stream = c.call(f'/etcdserverpb.{name}', body)
+        for call in calls:
+            c = h2raw.Peer(s.client_port, window=65535)
+            stream = c.call(*call)
             if i % 3 != 0:
-                assert c.read_until(lambda c: c.data_bytes.get(stream, 0) > 0)
+                assert c.wait_for_data(stream).data_bytes > 0
             if i % 2 != 0:
                 c.reset(stream)
-                c.drain(c.call('/etcdserverpb.KV/Range', h2client.field(1, b'none')))
+                c.wait(c.call(pb.RangeRequest(key=b'none')))
             c.close()
-    c = h2client.Client(s.client_port)
-    for name, body in methods.items():
-        assert c.drain(c.call(f'/etcdserverpb.{name}', body)) > 40 * 30000, name
+    c = h2raw.Peer(s.client_port, window=65535)
+    for call in calls:
+        assert c.wait(c.call(*call)).data_bytes > 40 * 30000, call
     assert s.get('/metrics')[0] == 200
     assert s.stop() in (-15, 143)
 

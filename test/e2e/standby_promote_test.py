@@ -8,7 +8,7 @@ import pytest
 
 from cairn_test import Server, until
 from conditions import active_conditions, expect_condition
-from standby import ROOT_USER, Load, Source, Standby, backup_findings, grant, granted_ttl, hash_of, restore_source, value_of
+from standby import ROOT_USER, Load, Source, Standby, backup_findings, granted_ttl, hash_of, restore_source, value_of
 
 
 def test_planned(t):
@@ -20,8 +20,8 @@ def test_planned(t):
     assert 'read-only standby' in s.ctl('put', 'a', '1', ok=False)[1]
     s.ctl('backup', 'wait')
 
-    lease = grant(source.caller(), 500)
-    source.caller().add_user(b'alice', (2, b'a', b'b'))
+    lease = source.caller().grant(500)
+    source.caller().add_user('alice', (2, b'a', b'b'))
     source.ctl('put', 'a', 'last')
     pid = s.process.pid
     # The load's short leases may still expire.
@@ -48,7 +48,7 @@ def test_forced(t):
     source = Source(t, has_auth=False).create()
     s = Standby(source, has_backup=True).start()
     source.ctl('put', 'a', 'kept')
-    source.ctl('put', 'leased', 'v', f'--lease={grant(source.caller(), 10):x}')
+    source.ctl('put', 'leased', 'v', f'--lease={source.caller().grant(10):x}')
     revision = s.catch_up()
     s.ctl('backup', 'wait')
     source.cut()
@@ -94,7 +94,7 @@ def test_planned_refuses_writes_without_a_revision(t):
     caller = source.caller()
     t.processes.append(promotion := promotion_start(s))
     while promotion.poll() is None:
-        grant(caller, 600)
+        caller.grant(600)
         time.sleep(0.002)
     assert 'its leases or users changed' in promotion.stderr.read()
 

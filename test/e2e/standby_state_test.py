@@ -3,10 +3,11 @@
 import json
 import re
 
+from api import LEASE
 from cairn_test import Server, until
 from conditions import expect_cleared, expect_condition
-from requests_raw import KV, Caller, message
-from standby import LEASE, ROOT_USER, Load, Source, Standby, backup_findings, check_state_follows, grant, granted_ttl, restore_source, value_of
+from grpc_client import Client
+from standby import ROOT_USER, Load, Source, Standby, backup_findings, check_state_follows, granted_ttl, restore_source, value_of
 
 
 def metric(s, name):
@@ -96,7 +97,7 @@ def test_stale_users_are_reported(t):
     s.catch_up()
     obstacle = s.data_dir / 'member/snap/tmp.source'
     (obstacle / 'file').mkdir(parents=True)
-    source.caller().add_user(b'alice')
+    source.caller().add_user('alice')
     out, _, rc = s.ctl('standby', 'verify', ok=False)
     assert rc == 1 and 'users         stale: cannot write' in out, out
     expect_condition(s, 'standby_stale')
@@ -110,7 +111,7 @@ def test_authentication_is_enabled_later(t):
     source = Source(t, has_auth=False).create()
     s = Standby(source, args=['--standby-user=root', '--standby-password=root']).start()
     s.catch_up()
-    Caller(source.members[0].plain_port).enable_auth()
+    Client(source.members[0].plain_port).enable_auth()
     until('the standby has authentication', lambda: s.ctl('standby', 'verify', ok=False) and s.ctl('get', 'a', ok=False)[2] != 0 and
           json.loads(s.ctl('auth', 'status', '-w', 'json', ROOT_USER, ok=False)[0] or '{}').get('enabled'))
     assert 'user name is empty' in s.ctl('get', 'a', ok=False)[1]
@@ -122,11 +123,11 @@ def test_many_leases_and_a_reused_id(t):
     s = Standby(source).start()
     s.catch_up()
     for ttl_s in (500, 700):
-        caller.request(LEASE + 'LeaseGrant', message((1, ttl_s), (2, 7)))
-        caller.request(KV + 'Put', message((1, b'lock'), (3, 7)))
+        caller.grant(ttl_s, 7)
+        caller.put(b'lock', b'', lease=7)
         until('the TTL has arrived', lambda: granted_ttl(s, 7) == ttl_s)
-        caller.request(LEASE + 'LeaseRevoke', message((1, 7)))
-    leases = {grant(caller, 1000 + i): 1000 + i for i in range(1000)}
+        caller.call(LEASE + 'LeaseRevoke', ID=7)
+    leases = {caller.grant(1000 + i): 1000 + i for i in range(1000)}
     s.ctl('standby', 'verify')
     assert sorted(s.ctl('lease', 'list')[0].split()) == sorted(source.ctl('lease', 'list')[0].split())
     assert all(granted_ttl(s, lease) == leases[lease] for lease in list(leases)[::111])

@@ -11,21 +11,20 @@ import pytest
 from backups import rfc3339
 from cairn_test import free_port, until
 from conditions import expect_cleared, expect_condition
-from requests_raw import KV, message
-from standby import ROOT_USER, Source, Standby, backup_findings, grant, granted_ttl, restore_source, run_faults, value_of
+from standby import ROOT_USER, Source, Standby, backup_findings, granted_ttl, restore_source, run_faults, value_of
 
 
 def test_standby_is_a_read_only_copy(t):
     source = Source(t).create()
     caller = source.caller()
-    seeded = grant(caller, 2)
-    caller.request(KV + 'Put', message((1, b'seeded'), (3, grant(caller, 600))))
+    seeded = caller.grant(2)
+    caller.put(b'seeded', b'', lease=caller.grant(600))
     s = Standby(source, args=['--auto-compaction-mode=revision', '--auto-compaction-retention=1']).start()
     watch = subprocess.Popen([t.bin('cairnctl'), f'--endpoints={s.endpoint}', ROOT_USER, 'watch', 'leased', '--rev=1'],
                              stdout=subprocess.PIPE, text=True)
     t.processes.append(watch)
-    lease = grant(caller, 600)
-    caller.request(KV + 'Put', message((1, b'leased'), (2, b'v'), (3, lease)))
+    lease = caller.grant(600)
+    caller.put(b'leased', b'v', lease=lease)
     revision = s.assert_equal()[0]
     assert watch.stdout.readline() == 'PUT\n'
     assert s.json('get', '', '--prefix', '--consistency=s')['kvs'] == source.json('get', '', '--prefix')['kvs']
@@ -211,7 +210,7 @@ def test_full_standby_resumes_with_a_larger_quota(t):
 
 def test_refusals_change_nothing(t):
     source = Source(t).create()
-    source.caller().add_user(b'alice')
+    source.caller().add_user('alice')
     source.caller().fill(b'/big/', 5000, b'v' * 200)
     revision = source.revision()
 

@@ -10,7 +10,7 @@ import urllib.request
 from accounts import ALICE, ARGS, DENIED, EMPTY, ROOT, expect_error, populate
 from cairn_test import HANG_S
 from cluster import Cluster
-from login import login
+from grpc_client import login
 
 KEYS = 500
 

@@ -13,13 +13,11 @@ import pytest
 
 import h2raw as h2
 import name_server
+from api import KV, WATCH, create_watch, field, fields
 from cairn_test import free_port, until
 from cluster import Cluster
 from grpc_client import Client, Status
-from h2client import field
-from watch_stream import fields
 
-PUT, RANGE = '/etcdserverpb.KV/Put', '/etcdserverpb.KV/Range'
 STAGES = ['queue', 'wal', 'replication', 'apply']
 WARNING = 'cannot export traces'
 PARENT = '00f067aa0ba902b7'
@@ -95,7 +93,7 @@ def traceparent(trace, flags=1):
 
 
 def put(client, key, headers=()):
-    client.call(PUT, field(1, key) + field(2, b'secret-value'), headers)
+    client.put(key, b'secret-value', headers=headers)
 
 
 def counts(server):
@@ -127,17 +125,17 @@ def test_follower_reports_concurrent_writes_and_a_delayed_read(t):
     cluster.start()
     leader = cluster.leader()
     client = Client(next(m for m in cluster.members if m is not leader).client_port)
-    for call in [client.open(PUT, field(1, b'k'), headers=traceparent(n)) for n in range(1, 51)]:
-        client.finish(call)
+    for call in [client.start(KV + 'Put', key=b'k', headers=traceparent(n)) for n in range(1, 51)]:
+        call.result()
     for n in range(1, 51):
         assert [s['name'] for s in collector.trace(n)][2:] == STAGES
 
     leader.process.send_signal(signal.SIGSTOP)
-    read = client.open(RANGE, field(1, b'k'), headers=traceparent(99))
-    client.call(RANGE, field(1, b'k') + field(7, 1))  # serializable; the first read has now arrived
+    read = client.start(KV + 'Range', key=b'k', headers=traceparent(99))
+    client.call(KV + 'Range', key=b'k', serializable=True)  # the first read has now arrived
     time.sleep(0.01)  # shorter waits have no span
     leader.process.send_signal(signal.SIGCONT)
-    client.finish(read)
+    read.result()
     assert [s['name'] for s in collector.trace(99)] == ['etcdserverpb.KV/Range', 'range', 'read_index']
 
 
@@ -159,9 +157,7 @@ def test_stream_and_gateway_calls_are_traced(t):
     collector = Collector(t)
     server = start(t, f'127.0.0.1:{collector.port}')
     client = Client(server.client_port)
-    watch = client.open('/etcdserverpb.Watch/Watch', field(1, field(1, b'k')), end=False, headers=traceparent(1))
-    while not client.streams[watch].messages:
-        client.pump()
+    assert client.start(WATCH, create_watch(b'k'), traceparent(1)).next().created
     client.close()
     assert [s['attributes']['rpc.response.status_code'] for s in collector.trace(1)] == [b'CANCELLED']
     t.run(['curl', '-sf', '-H', f'Grpc-Metadata-traceparent: {traceparent(2)[0][1]}', '-d', '{"key": "aw=="}',
@@ -190,8 +186,8 @@ def test_flood_is_dropped_and_other_clients_survive_an_outage(t):
     server = start(t, f'127.0.0.1:{port}')
     flooder, headers = Client(server.client_port), traceparent(1) + [('tracestate', 'a=' + 'x' * 500)]
     for _ in range(20):  # 6 MB of spans
-        for call in [flooder.open(RANGE, field(1, b'k' * 200), headers=headers) for _ in range(200)]:
-            flooder.finish(call)
+        for call in [flooder.start(KV + 'Range', key=b'k' * 200, headers=headers) for _ in range(200)]:
+            call.result()
     t.run(['curl', '-sf', '--interface', '127.0.0.2', '-H', f'Grpc-Metadata-traceparent: {traceparent(2)[0][1]}',
            '-d', '{"key": "aw=="}', f'{server.url}/v3/kv/put'])
     until('the warning', lambda: WARNING in server.log())

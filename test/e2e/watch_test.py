@@ -38,7 +38,7 @@ def catch_up(t, count, value):
     s.stop()  # moves the write buffer to the file
     s.start()
     w = WatchStream(s.client_port)
-    w.create(b'k', rev=2)
+    w.create(b'k', start_revision=2)
     expect(w, f'id=0 created rev={count + 1}')
     responses = []
     while sum(len(r.events) for r in responses) < count:
@@ -53,7 +53,7 @@ def test_catch_up_has_1000_revisions_per_response(t):
 
 def test_catch_up_can_resume_from_every_header(t):
     responses = catch_up(t, 40, b'v' * 65536)
-    assert [(len(r.events), r.rev) for r in responses] == [(16, 17), (16, 33), (8, 41)]
+    assert [(len(r.events), r.header.revision) for r in responses] == [(16, 17), (16, 33), (8, 41)]
 
 
 @pytest.mark.nightly
@@ -111,8 +111,8 @@ def test_many_watches_on_one_stream(t):
     seen = {}
     while len(seen) < 1000:
         r = w.read()
-        assert r.id not in seen and len(r.events) == 1
-        seen[r.id] = r.events[0]['kv']['key']
+        assert r.watch_id not in seen and len(r.events) == 1
+        seen[r.watch_id] = r.events[0].kv.key.decode()
     assert seen == {i: f'k{i}' for i in range(1000)}
     started = time.monotonic()
     s.stop()
@@ -161,7 +161,7 @@ def test_snapshot_install(t):
     leader = leader_of(c)
     slept = next(m for m in c.members if m is not leader)
     w = WatchStream(slept.client_port)
-    w.create(b'k', b'l', prev=True)
+    w.create(b'k', b'l', prev_kv=True)
     expect(w, 'id=0 created rev=1')
     c.ctl('put', 'k', '0', members=[leader])
     assert events(w, 1) == ['PUT k=0@2']

@@ -14,8 +14,8 @@ from websocket import ABNF
 
 from accounts import audited, lines
 from cairn_test import HANG_S, ROOT, b64, free_port, until
+from grpc_client import login
 from http_raw import post
-from login import login
 from websocket_client import HANDSHAKE, INVALID_FRAMES, Socket, handshake
 
 KEY, MB = {'key': b64('foo')}, 1 << 20

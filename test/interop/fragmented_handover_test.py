@@ -17,9 +17,9 @@ import time
 
 import pytest
 
-import h2client
 import reference
 from cairn_test import OUTER_ENV, Skip
+from grpc_client import Client
 
 OPS = int(os.environ.get('CHURN_OPS', '6000'))
 KILLS = int(os.environ.get('CHURN_KILLS', '4'))
@@ -54,12 +54,7 @@ def kill_rounds(t, client, server, seed):
 
 def put_large_values(server):
     """Writes values that take up most of the file, interleaved with the existing records."""
-    for first in range(0, BIG_KEYS, 20):
-        # This client has no flow control, so use a new connection for every few puts.
-        c = h2client.Client(server.client_port)
-        for i in range(first, first + 20):
-            c.drain(c.call('/etcdserverpb.KV/Put', h2client.field(1, b'big/%d' % i) + h2client.field(2, b'x' * 30000)))
-        c.close()
+    Client(server.client_port).fill(b'big/', BIG_KEYS, b'x' * 30000, batch=1)
     assert server.json('get', 'big/', '--prefix', '--keys-only')['count'] == BIG_KEYS
 
 

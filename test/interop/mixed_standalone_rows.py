@@ -8,7 +8,7 @@ import time
 
 import reference
 from cairn_test import HANG_S, Skip, until
-from login import login
+from grpc_client import login
 from mixed import MixedCluster, MixedMember, ports, under_load
 from mixed_shared_rows import catch_up_by_snapshot, operations, report
 

@@ -76,7 +76,7 @@ def put_many(m, count):
     def put(share):
         client = Client(m.client_port)
         for _ in range(share):
-            client.call('/etcdserverpb.KV/Put', b'\x0a\x01k\x12\x01v')
+            client.put(b'k', b'v')
         client.close()
     with concurrent.futures.ThreadPoolExecutor(10) as pool:
         list(pool.map(put, [count // 10] * 10))

@@ -17,9 +17,9 @@ import urllib.request
 import pytest
 
 import side_by_side
+from api import fields
 from cairn_test import HANG_S, ROOT, until
 from server_pair import etcd_programs, two_servers
-from watch_stream import fields
 
 VERSIONS = ['3.5', '3.6']
 TOOLS = ['etcdctl', 'etcdutl']

@@ -1,8 +1,8 @@
 """Tests --standby-of with real etcd as the source. `pytest -s` prints the faults and the hashes."""
 import pytest
 
-from requests_raw import KV, message
-from standby import ROOT_USER, Source, Standby, change_twice, check_state_follows, grant, hash_of, run_faults, value_of
+from api import KV
+from standby import ROOT_USER, Source, Standby, change_twice, check_state_follows, hash_of, run_faults, value_of
 
 
 def follow(t, version, secs, keys):
@@ -16,7 +16,7 @@ def follow(t, version, secs, keys):
     caller = source.caller()
     caller.fill(b'/registry/pods/a-namespace-with-a-long-name/pod-', keys)
     s.catch_up()
-    caller.request(KV + 'DeleteRange', message((1, b'/registry/pods/'), (2, b'/registry/pods0')))
+    caller.call(KV + 'DeleteRange', key=b'/registry/pods/', range_end=b'/registry/pods0')
     s.kill()
     revision = s.start().assert_equal()[0]
 
@@ -51,7 +51,7 @@ def test_state_follows_and_switchover_and_back(t, version):
     source = Source(t, size=3, binary=etcd).create()
     s = check_state_follows(source)
     source.ctl('compaction', str(s.catch_up() - 5))
-    lease = grant(source.caller(), 800)
+    lease = source.caller().grant(800)
     source.ctl('put', 'last', '1')
     s.assert_equal()
     s.ctl('standby', 'promote')

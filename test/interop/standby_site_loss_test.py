@@ -10,8 +10,8 @@ import types
 from cairn_test import until
 from cluster import Cluster
 from control_plane import NS, ApiServer, Informers, config_map
+from grpc_client import Client
 from kube_objects import OBJECTS, Writer, assert_caches_match_store
-from requests_raw import Caller
 from standby import Relay
 
 QUOTA = f'--quota-backend-bytes={8 << 30}'
@@ -28,7 +28,7 @@ def create_until_lost(api, is_lost, acknowledged):
 
 def test_site_loss(t):
     site = Cluster(t, binary=str(t.reference('3.7')['etcd']), args=[QUOTA]).start()
-    caller = Caller(site.leader().client_port)
+    caller = Client(site.leader().client_port)
     for i in range(1000):
         caller.put(b'/ballast/%d' % i, b'x' * 1_000_000)
     urls = ','.join(m.url for m in site.members)

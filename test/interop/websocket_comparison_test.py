@@ -8,8 +8,8 @@ import json
 
 import pytest
 
+from grpc_client import login
 from http_raw import post
-from login import login
 from server_pair import Tally, start_pair
 from websocket_client import INVALID_FRAMES, Socket, handshake
 

@@ -14,27 +14,26 @@ import threading
 import time
 
 import h2raw as h2
-from h2client import field
+from api import KV, MAINTENANCE, WATCH, compare, create_watch, encode, op_put, op_range, pb, txn
 
-PUT, RANGE, TXN = ('/etcdserverpb.KV/' + name for name in ('Put', 'Range', 'Txn'))
-WATCH = '/etcdserverpb.Watch/Watch'
-SNAPSHOT, HASH = ('/etcdserverpb.Maintenance/' + name for name in ('Snapshot', 'HashKV'))
-MANY = field(1, b'many/') + field(2, b'many0')
-BY_VALUE = MANY + b'\x18\x01' + b'\x28\x02\x30\x04'  # limit 1, DESCEND, VALUE
+PUT, RANGE, TXN = KV + 'Put', KV + 'Range', KV + 'Txn'
+SNAPSHOT, HASH = MAINTENANCE + 'Snapshot', MAINTENANCE + 'HashKV'
+MANY = b'many/', b'many0'
+LARGEST_VALUE = op_range(*MANY, limit=1, sort_order='DESCEND', sort_target='VALUE')
+ALL_EXIST = compare(*MANY, 'MOD', 'NOT_EQUAL', mod_revision=0)
 RETRY_S = 0.05
 
 
 def put(key, value):
     """Returns an encoded PutRequest."""
-    return field(1, key) + field(2, value)
+    return encode(pb.PutRequest(key=key, value=value))
 
 
 def fill(endpoint, count):
     """Writes `count` keys under many/ whose values are not sorted."""
     p = endpoint.peer()
     for at in range(0, count, 125):
-        p.request(TXN, b''.join(field(2, field(2, put(b'many/%07d' % i, b'%07d' % (i * 7919 % count) * 10)))
-                            for i in range(at, min(at + 125, count))))
+        p.request(TXN, txn(success=[op_put(b'many/%07d' % i, b'%07d' % (i * 7919 % count) * 10) for i in range(at, min(at + 125, count))]))
     p.close()
 
 
@@ -128,8 +127,7 @@ def large_writes(endpoint, rng):
     """Sends large transactions at full speed without waiting for responses. Their compare fails, so the database
     does not grow.
     """
-    never = field(1, b'\x08\x03\x10\x02' + field(3, b'never') + b'\x30\x00')  # mod != 0
-    body = never + field(2, field(2, put(b'never', bytes(1_500_000))))
+    body = encode(txn([compare(b'never', b'', 'MOD', 'NOT_EQUAL', mod_revision=0)], [op_put(b'never', bytes(1_500_000))]))
     peers = open_connections(endpoint, rng, 4)
     for _ in range(rng.randint(10, 100)):
         for p in peers:
@@ -177,12 +175,11 @@ def watches(endpoint, rng):
     """Creates thousands of watches on one stream, on one key or overlapping ranges, and writes a key that matches
     all.
     """
-    p = endpoint.peer(is_wide=True).drain()
+    p = endpoint.peer(window=h2.WINDOW_MAX).drain()
     sid = p.open(path=WATCH)
     for i in range(rng.randint(20, 200)):
         ends = [b'~%05d' % (i * 200 + n) for n in range(200)] if rng.random() < 0.5 else [b''] * 200
-        p.send(b''.join(h2.frame(h2.DATA, 0, sid, h2.message(field(1, field(1, b'a') + (field(2, e) if e else b''))))
-                        for e in ends))
+        p.send(b''.join(h2.data(sid, create_watch(b'a', end)) for end in ends))
     other = endpoint.peer()
     for i in range(rng.randint(1, 200)):
         other.request(PUT, put(b'a', b'%d' % i))
@@ -191,9 +188,9 @@ def watches(endpoint, rng):
 
 def unread_watches(endpoint, rng):
     """Opens watches that are never read and generates many events for them."""
-    peers = [endpoint.peer(is_wide=True, receive_buffer=4096) for _ in range(rng.randint(20, 100))]
+    peers = [endpoint.peer(window=h2.WINDOW_MAX, receive_buffer=4096) for _ in range(rng.randint(20, 100))]
     for p in peers:
-        p.send(h2.frame(h2.DATA, 0, p.open(path=WATCH), h2.message(field(1, field(1, b'loud') + field(2, b'loue')))))
+        p.call(create_watch(b'loud', b'loue'), WATCH, flags=0)
     writer = endpoint.peer()
     for i in range(rng.randint(10, 100)):
         writer.request(PUT, put(b'loud%d' % (i % 10), bytes(100_000)))
@@ -203,14 +200,14 @@ def unread_watches(endpoint, rng):
 def unread_gets(endpoint, rng):
     """Sends gets and never accepts the responses: either the window stays closed or the socket is not read."""
     is_wide = rng.random() < 0.5
-    p = endpoint.peer(is_wide=is_wide, receive_buffer=4096 if is_wide else 0)
+    p = endpoint.peer(window=h2.WINDOW_MAX if is_wide else None, receive_buffer=4096 if is_wide else 0)
     p.request(PUT, put(b'mid', bytes(60_000)))
     if not is_wide:
         p.drain()
     p.s.settimeout(2)
     try:
         for _ in range(rng.randint(1000, 20_000)):
-            p.call(field(1, b'mid'))
+            p.call(pb.RangeRequest(key=b'mid'))
     except TimeoutError:
         pass  # the member stopped reading
     hold([p], rng.uniform(0.5, 5))
@@ -219,9 +216,9 @@ def unread_gets(endpoint, rng):
 
 def lists(endpoint, rng):
     """Lists all keys on several connections at once."""
-    peers = open_connections(endpoint, rng, 8, is_wide=True)
+    peers = open_connections(endpoint, rng, 8, window=h2.WINDOW_MAX)
     for _ in range(rng.randint(1, 5)):
-        sids = [p.call(MANY) for p in peers]
+        sids = [p.call(op_range(*MANY).request_range) for p in peers]
         for p, sid in zip(peers, sids):
             p.answer(sid)
     return peers
@@ -265,17 +262,15 @@ def sorted_lists(endpoint, rng):
     """Repeatedly sorts all keys by value."""
     p = endpoint.peer()
     for _ in range(rng.randint(1, 20)):
-        p.request(RANGE, BY_VALUE)
+        p.request(RANGE, LARGEST_VALUE.request_range)
     return [p]
 
 
 def large_txns(endpoint, rng):
     """Sends transactions with 128 operations that each scan all keys."""
     p = endpoint.peer()
-    compare = field(1, b'\x08\x03\x10\x02' + field(3, b'many/') + b'\x30\x00' + field(64, b'many0'))  # mod != 0
     for _ in range(rng.randint(1, 5)):
-        p.request(TXN, field(2, field(1, BY_VALUE)) * 128 if rng.random() < 0.5 else
-              compare * 127 + field(2, field(1, MANY + b'\x48\x01')))
+        p.request(TXN, txn(success=[LARGEST_VALUE] * 128) if rng.random() < 0.5 else txn([ALL_EXIST] * 127, [op_range(*MANY, count_only=True)]))
     return [p]
 
 

@@ -7,10 +7,7 @@ import threading
 import time
 
 import h2raw as h2
-from h2client import tls_context
-from login import login
-
-LARGE_WINDOW = h2.settings((4, 2**31 - 1)) + h2.frame(h2.WINDOW, 0, 0, (2**31 - 1 - 65535).to_bytes(4, 'big'))
+from grpc_client import login
 
 
 class TlsSocket:
@@ -63,20 +60,16 @@ class Endpoint:
 
     def __init__(self, port, certs=None, user=''):
         self.port, self.certs, self.user = port, certs, user
-        self.context = tls_context(certs) if certs else None
+        self.context = h2.tls_context(certs) if certs else None
         self.headers = (('token', login(port, user, user)),) if user else ()
 
     def raw_socket(self):
         """Returns a TCP connection without TLS or HTTP/2."""
         return socket.create_connection(('127.0.0.1', self.port), timeout=h2.HANG_S)
 
-    def peer(self, is_wide=False, **kw):
-        """Returns an h2raw.Peer. With `is_wide`, it announces the maximum flow control windows."""
+    def peer(self, **kw):
         wrap = (lambda s: TlsSocket(s, self.context)) if self.context else None
-        p = h2.Peer(('127.0.0.1', self.port), wrap=wrap, headers=self.headers, **kw)
-        if is_wide:
-            p.send(LARGE_WINDOW)
-        return p
+        return h2.Peer(self.port, wrap=wrap, headers=self.headers, **kw)
 
 
 def enable_auth(ctl):

@@ -7,11 +7,11 @@ import os
 import subprocess
 import time
 
-import grpc_client
+import h2raw
 import history
+from api import WATCH, create_watch
 from cairn_test import HANG_S, Skip, until
 from cluster import Cluster
-from h2client import field
 from nemesis import resume, stop
 
 HOLD_S = 2.0  # minimum duration of a fault
@@ -90,27 +90,21 @@ def watches_after_kill(c, count=20):
     Returns the errors of those that ended instead of seeing the next write. The leader stays down."""
     leader = c.leader()
     followers = [m for m in c.members if m is not leader]
-    connections = [grpc_client.Client(m.client_port) for m in followers]
-    create = field(1, field(1, b'watched'))
+    peers = [h2raw.Peer(m.client_port, headers=[('hasleader', 'true')]) for m in followers]
     leader.kill()
-    streams = []
+    watches = []
     for i in range(count):
-        connection = connections[i % len(connections)]
-        number = connection.open('/etcdserverpb.Watch/Watch', create, end=False, headers=[('hasleader', 'true')])
-        streams.append((connection, connection.streams[number]))
+        peer = peers[i % len(peers)]
+        watches.append((peer, peer.call(create_watch(b'watched'), WATCH, flags=0)))
         time.sleep(0.02)
-
-    def wait_for_messages(wanted):
-        for connection, stream in streams:
-            while stream.status is None and len(stream.messages) < wanted:
-                connection.pump()
-    wait_for_messages(1)  # created
+    for peer, sid in watches:
+        peer.wait(sid, 1)  # created
     wait_for_writes_at(c, followers[0])
     c.ctl('put', 'watched', 'x', members=followers)
-    wait_for_messages(2)
-    for connection in connections:
-        connection.close()
-    return [stream.status[1] for _, stream in streams if stream.status is not None]
+    statuses = [peer.wait(sid, 2).status for peer, sid in watches]
+    for peer in peers:
+        peer.close()
+    return [status[1] for status in statuses if status is not None]
 
 
 def faults(network):

@@ -3,21 +3,20 @@
 The client survives restarts and leader changes. It resends a transaction whose response was lost, and the
 mod_revision compare then shows whether the first attempt was applied.
 """
+import collections
+import itertools
 import random
 import time
 
-import grpc_client
-from grpc_client import HANG_S, ConnectionLost, Status
-from h2client import field
-from watch_stream import fields
+from api import KV, LEASE, compare, op_delete, op_put, op_range, pb, txn
+from cairn_test import HANG_S
+from grpc_client import Client, Status
 
-KV, LEASE = '/etcdserverpb.KV/', '/etcdserverpb.Lease/'
-# DEADLINE_EXCEEDED and UNAVAILABLE: the member has no leader or is shutting down, so retry.
+# DEADLINE_EXCEEDED and UNAVAILABLE: the member is down, has no leader or is shutting down, so retry.
 TRANSIENT_CODES = (4, 14)
 DROPPED = (2, 'raft proposal dropped')
 COMPACTED, FUTURE = (11, 'etcdserver: mvcc: required revision has been compacted'), \
     (11, 'etcdserver: mvcc: required revision is a future revision')
-EQUAL, VERSION, MOD = 0, 0, 2
 VALUE_MIN, VALUE_MAX = 1024, 10240
 BLOB = random.Random(7).randbytes(2 * VALUE_MAX)
 
@@ -27,161 +26,59 @@ def prefix_end(p):
     return p[:-1] + bytes([p[-1] + 1])
 
 
-# ---- messages ----
-
-def optional(number, value):
-    """Encodes a field unless its value is zero or empty."""
-    return field(number, value) if value else b''
-
-
-def range_body(key, end=b'', limit=0, rev=0, keys_only=False, count_only=False):
-    """Returns an encoded RangeRequest."""
-    return (field(1, key) + optional(2, end) + optional(3, limit) + optional(4, rev) + optional(8, int(keys_only))
-            + optional(9, int(count_only)))
+def failure_kv(r):
+    """Returns the KeyValue that the failure branch of a Txn read, or None if the key does not exist."""
+    assert not r.succeeded and kinds(r) == ['response_range'], r
+    kvs = r.responses[0].response_range.kvs
+    assert len(kvs) <= 1
+    return kvs[0] if kvs else None
 
 
-def put_op(key, value, lease=0):
-    return field(2, field(1, key) + field(2, value) + optional(3, lease))
+def kinds(r):
+    return [op.WhichOneof('response') for op in r.responses]
 
 
-def delete_op(key):
-    return field(3, field(1, key))
+def key_value(key, create, mod, version, value, lease):
+    return pb.KeyValue(key=key, create_revision=create, mod_revision=mod, version=version, value=value, lease=lease)
 
-
-def range_op(key):
-    return field(1, range_body(key))
-
-
-def compare(target, key, number):
-    """Encodes an equality compare. Like the Go client, it writes the operand even if it is 0."""
-    return optional(2, target) + field(3, key) + field(4 if target == VERSION else 6, number)
-
-
-def txn_body(cmp, success, failure=None):
-    """Returns a TxnRequest with one compare and one operation per branch."""
-    return field(1, cmp) + field(2, success) + (b'' if failure is None else field(3, failure))
-
-
-class Kv:
-    """A KeyValue."""
-    __slots__ = ('key', 'create', 'mod', 'version', 'value', 'lease')
-
-    def __init__(self, key, create, mod, version, value, lease=0):
-        self.key, self.create, self.mod, self.version, self.value, self.lease = key, create, mod, version, value, lease
-
-    @classmethod
-    def parse(cls, data):
-        f = dict(fields(data))
-        return cls(f.get(1, b''), f.get(2, 0), f.get(3, 0), f.get(4, 0), f.get(5, b''), f.get(6, 0))
-
-    def row(self):
-        return self.key, self.create, self.mod, self.version, self.value, self.lease
-
-    def __eq__(self, other):
-        return other is not None and self.row() == other.row()
-
-    def __repr__(self):
-        return f'{self.key!r} create {self.create} mod {self.mod} version {self.version} lease {self.lease:x} ' \
-               f'value {self.value[:40]!r}... {len(self.value)} bytes'
-
-
-class Range:
-    """A decoded RangeResponse."""
-    def __init__(self, data):
-        f = fields(data)
-        one = dict(f)
-        self.rev = dict(fields(one.get(1, b''))).get(3, 0)
-        self.kvs = [Kv.parse(v) for n, v in f if n == 2]
-        self.more, self.count = bool(one.get(3, 0)), one.get(4, 0)
-
-
-class Txn:
-    """A decoded TxnResponse."""
-    def __init__(self, data):
-        f = fields(data)
-        one = dict(f)
-        self.rev = dict(fields(one.get(1, b''))).get(3, 0)
-        self.succeeded = bool(one.get(2, 0))
-        self.responses = [fields(v)[0] for n, v in f if n == 3]  # (oneof field number, message)
-
-    def failure_kv(self):
-        """Returns the KeyValue that the failure branch read, or None if the key does not exist."""
-        assert not self.succeeded and len(self.responses) == 1 and self.responses[0][0] == 1, self.responses
-        kvs = Range(self.responses[0][1]).kvs
-        assert len(kvs) <= 1
-        return kvs[0] if kvs else None
-
-
-# ---- client with failover ----
 
 class Api:
-    """A client that moves to the next port of endpoints() whenever it loses its connection."""
+    """A client that moves to the next of `ports` whenever a call fails."""
 
-    def __init__(self, endpoints):
-        self.endpoints, self.at, self.client = endpoints, 0, None
+    def __init__(self, ports):
+        self.ports, self.client = itertools.cycle(ports), None
         self.lost = 0  # number of lost responses
 
-    def connected(self):
+    def call_once(self, *args, **fields):
+        self.client = self.client or Client(next(self.ports))
+        return self.client.call(*args, **fields)
+
+    def call(self, *args, **fields):
+        """Retries an idempotent request until it succeeds."""
         end = time.monotonic() + HANG_S
-        while self.client is None:
-            ports = self.endpoints()
-            try:
-                self.client = grpc_client.Client(ports[self.at % len(ports)])
-            except ConnectionLost:
-                self.at += 1
-                assert time.monotonic() < end, 'no member responds'
-                time.sleep(0.02)
-        return self.client
-
-    def drop(self):
-        if self.client is not None:
-            self.client.close()
-            self.client, self.at = None, self.at + 1
-
-    def call_once(self, path, body):
-        """Makes one attempt. Raises Status, or ConnectionLost if the outcome is unknown."""
-        try:
-            return self.connected().call(path, body)
-        except ConnectionLost:
-            self.drop()
-            raise
-
-    def call_with_retry(self, path, body):
-        """Retries an idempotent request until it succeeds. Returns (response, whether an earlier response was lost)."""
-        end, was_lost = time.monotonic() + HANG_S, False
         while True:
             try:
-                return self.call_once(path, body), was_lost
-            except (ConnectionLost, Status) as e:
-                if isinstance(e, Status) and e.code not in TRANSIENT_CODES and (e.code, e.details) != DROPPED:
+                return self.call_once(*args, **fields)
+            except Status as e:
+                if e.code not in TRANSIENT_CODES and (e.code, e.details) != DROPPED:
                     raise
                 assert time.monotonic() < end, e
-                was_lost = True
                 self.lost += 1
-                self.drop()
+                self.client = self.client.close()
                 time.sleep(0.02)
 
-    def range(self, *a, **kw):
-        return Range(self.call_with_retry(KV + 'Range', range_body(*a, **kw))[0])
+    def range(self, key, end=b'', **options):
+        return self.call(KV + 'Range', key=key, range_end=end, **options)
 
-    def list_stream(self, *a, **kw):
-        """Calls RangeStream and merges its messages into one Range."""
-        c = self.connected()
-        parts = [Range(dict(fields(m)).get(1, b'')) for m in
-                 c.finish(c.open(KV + 'RangeStream', range_body(*a, **kw)))]
-        last = parts[-1]
-        last.kvs = [kv for p in parts for kv in p.kvs]
-        return last
+    def list_stream(self, key, end, **options):
+        """Calls RangeStream and merges its messages into one RangeResponse."""
+        parts = [m.range_response for m in self.call_once(KV + 'RangeStream', key=key, range_end=end, **options)]
+        return pb.RangeResponse(header=parts[-1].header, count=parts[-1].count, kvs=[kv for p in parts for kv in p.kvs])
 
 
 # ---- the model ----
 
-class Event:
-    """One change. `kv` is None for a deletion."""
-    __slots__ = ('rev', 'key', 'kv', 'prev')
-
-    def __init__(self, rev, key, kv, prev):
-        self.rev, self.key, self.kv, self.prev = rev, key, kv, prev
+Event = collections.namedtuple('Event', 'rev key kv prev')  # `kv` is None for a deletion
 
 
 class Store:
@@ -189,7 +86,7 @@ class Store:
 
     def __init__(self, api, seed=1):
         self.api, self.rnd = api, random.Random(seed)
-        self.now = {}      # key -> Kv
+        self.now = {}      # key -> KeyValue
         self.events = []   # all changes, in order
         self.rev = 0       # highest revision in any response
         self.number = 0
@@ -213,64 +110,65 @@ class Store:
         else:
             self.now[key] = kv
 
-    def txn(self, body):
-        data, was_lost = self.api.call_with_retry(KV + 'Txn', body)
-        return Txn(data), was_lost
+    def txn(self, key, mod, success, reads=True):
+        """Applies `success` if the key's mod_revision is `mod`. Returns (response, whether an earlier response was lost)."""
+        lost = self.api.lost
+        r = self.api.call(KV + 'Txn', txn([compare(key, b'', 'MOD', 'EQUAL', mod_revision=mod)], [success], [op_range(key)] * reads))
+        return r, self.api.lost > lost
 
     def create(self, key, lease=0):
         """Creates the key with the apiserver's create transaction."""
         value = self.value(key)
-        r, was_lost = self.txn(txn_body(compare(MOD, key, 0), put_op(key, value, lease)))
+        r, was_lost = self.txn(key, 0, op_put(key, value, lease=lease), reads=False)
         if r.succeeded:
-            assert len(r.responses) == 1 and r.responses[0][0] == 2, r.responses
-            self.note(r.rev, key, Kv(key, r.rev, r.rev, 1, value, lease))
+            assert kinds(r) == ['response_put'], r.responses
+            self.note(r.header.revision, key, key_value(key, r.header.revision, r.header.revision, 1, value, lease))
             return
         assert was_lost and not r.responses, f'{key} did not exist'
         got = self.api.range(key).kvs[0]
         assert got.value == value, got
         self.resolved += 1
-        self.note(got.mod, key, Kv(key, got.mod, got.mod, 1, value, lease))
+        self.note(got.mod_revision, key, key_value(key, got.mod_revision, got.mod_revision, 1, value, lease))
 
     def create_again(self, key):
         """Checks that creating an existing key fails with no responses, since there is no failure branch."""
-        r, _ = self.txn(txn_body(compare(MOD, key, 0), put_op(key, b'other')))
-        assert not r.succeeded and not r.responses and r.rev >= self.rev, (r.succeeded, r.responses, r.rev)
+        r, _ = self.txn(key, 0, op_put(key, b'other'), reads=False)
+        assert not r.succeeded and not r.responses and r.header.revision >= self.rev, (r.succeeded, r.responses, r.header.revision)
 
     def update(self, key, lease=0):
         """Updates the key if its mod_revision is unchanged."""
         old, value = self.now[key], self.value(key)
-        r, was_lost = self.txn(txn_body(compare(MOD, key, old.mod), put_op(key, value, lease), range_op(key)))
-        rev = r.rev
+        r, was_lost = self.txn(key, old.mod_revision, op_put(key, value, lease=lease))
+        rev = r.header.revision
         if not r.succeeded:
-            got = r.failure_kv()
+            got = failure_kv(r)
             assert was_lost and got is not None and got.value == value, got
-            rev = got.mod
+            rev = got.mod_revision
             self.resolved += 1
-        self.note(rev, key, Kv(key, old.create, rev, old.version + 1, value, lease))
+        self.note(rev, key, key_value(key, old.create_revision, rev, old.version + 1, value, lease))
 
     def update_stale(self, key):
         """Checks that an update with a stale revision fails and returns the current state."""
-        r, _ = self.txn(txn_body(compare(MOD, key, self.now[key].mod - 1), put_op(key, b'stale'), range_op(key)))
-        assert r.failure_kv() == self.now[key], (r.failure_kv(), self.now[key])
+        r, _ = self.txn(key, self.now[key].mod_revision - 1, op_put(key, b'stale'))
+        assert failure_kv(r) == self.now[key], (failure_kv(r), self.now[key])
 
     def delete(self, key):
         """Deletes the key if its mod_revision is unchanged."""
         old = self.now[key]
-        r, was_lost = self.txn(txn_body(compare(MOD, key, old.mod), delete_op(key), range_op(key)))
-        rev = r.rev
+        r, was_lost = self.txn(key, old.mod_revision, op_delete(key))
+        rev = r.header.revision
         if r.succeeded:
-            arm, body = r.responses[0]
-            assert arm == 3 and dict(fields(body)).get(2) == 1, r.responses
+            assert r.responses[0].response_delete_range.deleted == 1, r.responses
         else:
-            assert was_lost and r.failure_kv() is None, r.failure_kv()
+            assert was_lost and failure_kv(r) is None, failure_kv(r)
             rev = self.rev + 1  # no other client writes while responses are being lost
             self.resolved += 1
         self.note(rev, key, None)
 
     def delete_stale(self, key):
         """Checks that a deletion with a stale revision fails and returns the current state."""
-        r, _ = self.txn(txn_body(compare(MOD, key, self.now[key].mod - 1), delete_op(key), range_op(key)))
-        assert r.failure_kv() == self.now[key]
+        r, _ = self.txn(key, self.now[key].mod_revision - 1, op_delete(key))
+        assert failure_kv(r) == self.now[key]
 
     def sorted(self, prefix, now=None):
         """Returns the KeyValues under the prefix in key order, from `now` or the current state."""
@@ -278,7 +176,7 @@ class Store:
         return [now[k] for k in sorted(now) if k.startswith(prefix)]
 
     def at(self, rev):
-        """Returns {key: Kv} as of the revision."""
+        """Returns {key: KeyValue} as of the revision."""
         now = {}
         for e in self.events:
             if e.rev > rev:
@@ -288,6 +186,6 @@ class Store:
 
     def lease(self, ttl):
         """Grants a lease without choosing an ID, as kube-apiserver does. Returns the ID."""
-        f = dict(fields(self.api.call_with_retry(LEASE + 'LeaseGrant', field(1, ttl))[0]))
-        assert f.get(3) == ttl and f.get(2), f
-        return f[2]
+        r = self.api.call(LEASE + 'LeaseGrant', TTL=ttl)
+        assert r.TTL == ttl and r.ID, r
+        return r.ID

@@ -7,13 +7,11 @@ import socket
 import threading
 import time
 
+from api import KV, LEASE, op_delete, op_put, op_txn, txn
 from cairn_test import HANG_S, Server, free_port, until
 from cluster import Cluster
-from grpc_client import ConnectionLost, Status
-from requests_raw import KV, Caller, message, op_delete, op_put, op_txn, txn, user
-from watch_stream import fields
+from grpc_client import Client, Status, user
 
-LEASE = '/etcdserverpb.Lease/'
 ROOT_USER = '--user=root:root'
 
 
@@ -67,12 +65,12 @@ class Source(Cluster):
     def create(self):
         self.start()
         if self.has_auth:
-            Caller(self.members[0].plain_port).enable_auth()
+            Client(self.members[0].plain_port).enable_auth()
         return self
 
     def caller(self, member=None):
         port = (member or self.members[0]).plain_port
-        return user(port, b'root') if self.has_auth else Caller(port)
+        return user(port, 'root') if self.has_auth else Client(port)
 
     def revision(self):
         return self.json('get', 'x')['header']['revision']
@@ -151,10 +149,6 @@ def hash_of(server, *args):
     return h['hash'], h.get('compact_revision', 0)
 
 
-def grant(caller, ttl_s):
-    return dict(fields(caller.request(LEASE + 'LeaseGrant', message((1, ttl_s)))))[2]
-
-
 def granted_ttl(server, lease):
     """Returns 0 for an unknown lease."""
     return server.json('lease', 'timetolive', f'{lease:x}')['granted-ttl']
@@ -178,19 +172,18 @@ def restore_source(source, *flags):
 def check_state_follows(source, is_on_request=True):
     """Checks that lease TTLs, users and linearizable reads follow the source. Returns the standby."""
     caller = source.caller()
-    caller.add_user(b'alice', (2, b'a', b'b'))
-    caller.add_user(b'bob')
-    ended = grant(caller, 600)
+    caller.add_user('alice', ('READWRITE', b'a', b'b'))
+    caller.add_user('bob')
+    ended = caller.grant(600)
     s = Standby(source, has_backup=True).start()
     s.catch_up()
-    reader = user(s.client_port, b'alice')
+    reader = user(s.client_port, 'alice')
     for i in range(300):
         caller.put(b'a', b'%d' % i)
-        kv = dict(fields(dict(fields(reader.request(KV + 'Range', message((1, b'a')))))[2]))
-        assert kv[5] == b'%d' % i
+        assert reader.call(KV + 'Range', key=b'a').kvs[0].value == b'%d' % i
 
-    used, unused = grant(caller, 7200), grant(caller, 900)
-    caller.request(KV + 'Put', message((1, b'leased'), (3, used)))
+    used, unused = caller.grant(7200), caller.grant(900)
+    caller.put(b'leased', b'', lease=used)
     until('the TTL has arrived', lambda: granted_ttl(s, used) == 7200)
     source.ctl('lease', 'revoke', f'{ended:x}')
     source.ctl('user', 'passwd', 'alice', '--interactive=false', input='changed\n')
@@ -199,7 +192,7 @@ def check_state_follows(source, is_on_request=True):
         s.ctl('standby', 'verify')
     until('leases and users have arrived', lambda: granted_ttl(s, unused) == 900 and granted_ttl(s, ended) == 0 and
           'bob' not in s.ctl('user', 'list')[0], 3 * HANG_S)
-    assert 'invalid auth token' in reader.outcome(KV + 'Range', message((1, b'a')))[1]
+    assert 'invalid auth token' in reader.outcome(KV + 'Range', key=b'a')[1]
     assert Server.ctl(s, 'get', 'a', '--user=alice:changed')[0] == 'a\n299\n'
     assert 'permission denied' in Server.ctl(s, 'get', 'b', '--user=alice:changed', ok=False)[1]
     assert 'authentication failed' in Server.ctl(s, 'get', 'a', '--user=alice:alice', ok=False)[1]
@@ -209,9 +202,9 @@ def check_state_follows(source, is_on_request=True):
 
 def change_twice(caller, key):
     """Puts and deletes `key`, which must be the last key, in one revision. Only etcd accepts that: it overlooks an open range."""
-    caller.request(KV + 'Txn', txn(success=[op_put(key, b'1'), op_delete(key, b'\0')]))
-    caller.request(KV + 'Txn', txn(success=[op_put(key, b'2')]))
-    caller.request(KV + 'Txn', txn(success=[op_delete(key, b'\0'), op_txn(txn(success=[op_put(key, b'3')]))]))
+    caller.call(KV + 'Txn', txn(success=[op_put(key, b'1'), op_delete(key, b'\0')]))
+    caller.call(KV + 'Txn', txn(success=[op_put(key, b'2')]))
+    caller.call(KV + 'Txn', txn(success=[op_delete(key, b'\0'), op_txn(txn(success=[op_put(key, b'3')]))]))
 
 
 class Load:
@@ -234,15 +227,15 @@ class Load:
         key, value = b'/load/%03d' % r.randrange(300), r.randbytes(r.choice((0, 10, 1000)))
         kind = r.randrange(20)
         if kind == 0:
-            caller.request(KV + 'DeleteRange', message((1, key), (2, key[:-1] + b':')))
+            caller.call(KV + 'DeleteRange', key=key, range_end=key[:-1] + b':')
         elif kind == 1:
-            caller.request(KV + 'Put', message((1, key), (2, value), (3, grant(caller, r.choice((2, 600))))))
+            caller.put(key, value, lease=caller.grant(r.choice((2, 600))))
         elif kind == 2 and self.source.is_etcd:
             change_twice(caller, b'~twice')
         elif kind == 3:
-            caller.request(KV + 'Txn', txn(success=[op_put(key + b'/%d' % i, value) for i in range(10)]))
+            caller.call(KV + 'Txn', txn(success=[op_put(key + b'/%d' % i, value) for i in range(10)]))
         else:
-            caller.request(KV + 'Put', message((1, key), (2, value)))
+            caller.put(key, value)
         self.count += 1
 
     def run(self):
@@ -252,15 +245,14 @@ class Load:
                 caller = caller or self.source.caller(self.random.choice(self.source.members))
                 self.change(caller)
                 time.sleep(0.003)
-            except (ConnectionLost, Status):
+            except Status:
                 caller = caller and caller.close()
                 time.sleep(0.1)
 
 
 def short_leases_remain(source):
     caller = source.caller()
-    ids = [dict(fields(v))[1] for n, v in fields(caller.request(LEASE + 'LeaseLeases')) if n == 2]
-    return any(dict(fields(caller.request(LEASE + 'LeaseTimeToLive', message((1, i))))).get(4, 0) < 600 for i in ids)
+    return any(caller.call(LEASE + 'LeaseTimeToLive', ID=lease.ID).grantedTTL < 600 for lease in caller.call(LEASE + 'LeaseLeases').leases)
 
 
 def inject_fault(r, standby):

@@ -17,11 +17,10 @@ from websocket import ABNF
 import h2raw as h2
 import http_raw
 import websocket_client
+from api import create_watch, pb
 from cairn_test import HANG_S, b64, free_port, memory_mib
-from grpc_client import GRPC_STATUS, Stream, literals
+from grpc_client import Client
 from proxy import Proxy
-from requests_raw import Caller, message
-from watch_stream import fields
 
 Method = collections.namedtuple('Method', 'grpc json is_stream')
 PUT = Method('/etcdserverpb.KV/Put', '/v3/kv/put', False)
@@ -29,7 +28,6 @@ RANGE = Method('/etcdserverpb.KV/Range', '/v3/kv/range', False)
 WATCH = Method('/etcdserverpb.Watch/Watch', '/v3/watch', True)
 KEEP_ALIVE = Method('/etcdserverpb.Lease/LeaseKeepAlive', '/v3/lease/keepalive', True)
 HEADER_TABLE_SIZE, INITIAL_WINDOW_SIZE = 1, 4  # HTTP/2 settings
-TABLE_SIZE_0, STATUS_200 = b'\x20', b'\x88'  # in HPACK
 SOCKET_LAG_BYTES = 4_000_000  # in Base64, more than the 4 MiB that Linux buffers for a socket
 
 
@@ -39,20 +37,20 @@ def value_of(seed, size):
 
 
 def put_request(key, value):
-    return message((1, key), (2, value)), {'key': b64(key), 'value': b64(value)}
+    return pb.PutRequest(key=key, value=value), {'key': b64(key), 'value': b64(value)}
 
 
 def range_request(key, end=b''):
-    return message((1, key), (2, end)), {'key': b64(key), 'range_end': b64(end)}
+    return pb.RangeRequest(key=key, range_end=end), {'key': b64(key), 'range_end': b64(end)}
 
 
 def watch_request(key, end=b'', revision=0):
-    return (message((1, message((1, key), (2, end), (3, revision)))),
+    return (create_watch(key, end, start_revision=revision),
             {'create_request': {'key': b64(key), 'range_end': b64(end), 'start_revision': revision}})
 
 
 def keep_alive_request(lease):
-    return message((1, lease)), {'ID': lease}
+    return pb.LeaseKeepAliveRequest(ID=lease), {'ID': lease}
 
 
 class Json:
@@ -76,9 +74,9 @@ class Http2:
 
     def __init__(self, t, port, quirks):
         self.quirks = quirks
-        self.peer = h2.Peer(('127.0.0.1', port), hello=False, receive_buffer=quirks.receive_buffer,
+        self.peer = h2.Peer(port, hello=False, receive_buffer=quirks.receive_buffer,
                             wrap=lambda s: quirks.wrap_socket(s, alpn=b'h2'))
-        self.transport = self.peer.s
+        self.transport, self.peer.decoder.header_table_size = self.peer.s, 0
         t.at_end.append(self.peer.close)
         self.peer.send(h2.settings((HEADER_TABLE_SIZE, 0), (INITIAL_WINDOW_SIZE, quirks.window)) +
                        h2.frame(h2.WINDOW, 0, 0, (1 << 30).to_bytes(4, 'big')))
@@ -91,10 +89,10 @@ class Http2:
 
     def receive(self):
         """Reads one frame, and returns the body bytes in it."""
-        assert not self.has_ended, f'the stream has ended: {[literals(b) for b in self.header_blocks]}'
+        assert not self.has_ended, f'the stream has ended: {self.header_blocks}'
         if self.window == 0:
             self.window = self.quirks.window
-            self.peer.send(h2.frame(h2.WINDOW, 0, self.stream, self.window.to_bytes(4, 'big')))
+            self.peer.grow(self.stream, self.window)
         frame = self.peer.read()
         assert frame is not None, 'the connection was closed'
         kind, flags, stream, payload = frame
@@ -105,7 +103,7 @@ class Http2:
             return b''
         self.has_ended = bool(flags & h2.END_STREAM)
         if kind == h2.HEADERS:
-            self.header_blocks.append(payload)
+            self.header_blocks.append(dict(self.peer.decoder.decode(payload)))
             return b''
         self.window -= len(payload)
         assert self.window >= 0, 'the server exceeded the flow control window'
@@ -116,7 +114,7 @@ class Http2:
             self.peer.send(h2.frame(h2.DATA, h2.END_STREAM, self.stream))
         while not self.has_ended:
             assert self.receive() == b'', 'surplus data'
-        assert self.header_blocks[0].lstrip(TABLE_SIZE_0).startswith(STATUS_200), self.header_blocks
+        assert self.header_blocks[0][':status'] == '200', self.header_blocks
 
 
 class Grpc(Http2):
@@ -127,13 +125,12 @@ class Grpc(Http2):
     @staticmethod
     def events(response):
         """Returns (watch ID, value) for each event of a watch response."""
-        pairs = fields(response)
-        result = dict(pairs)
-        assert not result.get(4), f'the watch was canceled: {result}'
-        return [(result.get(2), dict(fields(dict(fields(event))[2]))[5]) for number, event in pairs if number == 11]
+        r = pb.WatchResponse.FromString(response)
+        assert not r.canceled, r
+        return [(r.watch_id, e.kv.value) for e in r.events]
 
     def headers(self, method):
-        self.body = Stream()
+        self.body = h2.Stream()
         return h2.request(method.grpc)
 
     def read(self):
@@ -143,8 +140,8 @@ class Grpc(Http2):
 
     def finish(self):
         super().finish()
-        assert not self.body.messages and not self.body.bytes, 'surplus data'
-        assert literals(self.header_blocks[-1])[GRPC_STATUS] == b'0', literals(self.header_blocks[-1])
+        assert not self.body.messages and not self.body.incomplete, 'surplus data'
+        assert self.header_blocks[-1]['grpc-status'] == '0', self.header_blocks
 
 
 class JsonHttp2(Json, Http2):
@@ -257,7 +254,7 @@ class Deployment:
             args = ['--auto-tls'] if quirks.tls and route == 'grpc-proxy' else []
             self.programs[route] = Proxy(t, route, f'127.0.0.1:{self.port}', *args)
             self.port = self.programs[route].port
-        self.direct = Caller(self.member.client_port)
+        self.direct = Client(self.member.client_port)
         t.at_end.append(self.direct.close)
 
     def memory_mib(self):

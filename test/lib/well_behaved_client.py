@@ -9,10 +9,9 @@ import time
 
 import h2raw as h2
 from abuse import PUT, RANGE, put
-from h2client import field
+from api import LEASE, pb
 
 PACE_S, TTL_S = 0.05, 5
-GRANT, KEEPALIVE = ('/etcdserverpb.Lease/Lease' + name for name in ('Grant', 'KeepAlive'))
 
 
 def percentile_ms(times, part):
@@ -41,23 +40,23 @@ class WellBehavedClient:
         due = time.monotonic()
         while not self.is_stopped:
             value = b'%d' % len(self.times)
-            for path, body in ((PUT, put(self.key, value)), (RANGE, field(1, self.key))):
+            for path, body in ((PUT, put(self.key, value)), (RANGE, pb.RangeRequest(key=self.key))):
                 began = time.monotonic()
                 answer = p.request(path, body)
                 self.times.append(time.monotonic() - began)
-            assert field(5, value) in answer, f'put {value}, but read {answer}'
+            assert pb.RangeResponse.FromString(answer).kvs[0].value == value, f'put {value}, but read {answer}'
             due = max(due + PACE_S, time.monotonic())
             time.sleep(max(0, due - time.monotonic()))
         p.close()
 
     def renew(self):
         lease, p = random.getrandbits(62) + 1, self.endpoint.peer()
-        p.request(GRANT, field(1, TTL_S) + field(2, lease))
-        sid = p.open(path=KEEPALIVE)
+        p.request(LEASE + 'LeaseGrant', pb.LeaseGrantRequest(TTL=TTL_S, ID=lease))
+        sid = p.open(path=LEASE + 'LeaseKeepAlive')
         while not self.is_stopped:
-            p.send(h2.frame(h2.DATA, 0, sid, h2.message(field(1, lease))))
+            p.send(h2.data(sid, pb.LeaseKeepAliveRequest(ID=lease)))
             f = p.until(lambda kind, flags, st, payload: st == sid and kind in (h2.DATA, h2.RST) or flags & h2.END_STREAM)
-            assert f is not None and f[0] == h2.DATA and f[3].endswith(field(3, TTL_S)), f'lost its lease: {f}'
+            assert f is not None and f[0] == h2.DATA and pb.LeaseKeepAliveResponse.FromString(f[3][5:]).TTL == TTL_S, f'lost its lease: {f}'
             for _ in range(int(TTL_S / 3 / PACE_S)):
                 if not self.is_stopped:
                     time.sleep(PACE_S)

@@ -6,6 +6,7 @@ restart.
 
 usage: pytest test/tsan --build build-tsan      (TSAN_SECS sets the duration, 40 by default)
 """
+import contextlib
 import json
 import os
 import random
@@ -15,21 +16,16 @@ import subprocess
 import threading
 import time
 
-import h2client
+import h2raw
+from abuse import put
+from api import CLUSTER, HEALTH, KV, LEASE, LOCK, MAINTENANCE, WATCH, create_watch, op_put, op_range, pb, txn
 from cairn_test import HANG_S, free_port
-from h2client import field
 from http_raw import Request, post
 
 RC_REPORT = 66
 SECONDS = float(os.environ.get('TSAN_SECS', 40))
-KV, MAINTENANCE, LEASE = '/etcdserverpb.KV/', '/etcdserverpb.Maintenance/', '/etcdserverpb.Lease/'
-WATCH, LOCK = '/etcdserverpb.Watch/Watch', '/v3lockpb.Lock/'
 ROOT_USER = ['--user', 'root:r']  # ignored where authentication is off
-BIG = field(1, b'big/') + field(2, b'big0')
-
-
-def put(key, value):
-    return field(1, key) + field(2, value)
+BIG = pb.RangeRequest(key=b'big/', range_end=b'big0')
 
 
 class Load:
@@ -57,7 +53,7 @@ class Load:
                 fn(rng)
                 with self.lock:
                     self.counts[fn.__name__] = self.counts.get(fn.__name__, 0) + 1
-            except (OSError, EOFError, AssertionError):  # http_raw asserts that a response is complete
+            except (OSError, AssertionError):  # http_raw asserts that a response is complete
                 if self.server.process.poll() is not None:
                     return
             except subprocess.TimeoutExpired:
@@ -69,51 +65,43 @@ class Load:
             t.join(HANG_S * 2)
 
     def client(self, rng):
-        tls = rng.random() < 0.3
-        return h2client.Client(self.server.tls_port if tls else self.server.client_port, timeout=HANG_S, tls=tls)
+        if rng.random() < 0.3:
+            return h2raw.Peer(self.server.tls_port, window=65535, wrap=h2raw.tls_context().wrap_socket)
+        return h2raw.Peer(self.server.client_port, window=65535)
 
     def requests(self, rng):
         c = self.client(rng)
         for _ in range(40):
             key = b'k%d' % rng.randrange(50)
-            write = rng.random() < 0.5
-            success = field(2, field(2, put(key, b'txn'))) if write else field(2, field(1, field(1, key)))
-            streams = [c.call(KV + 'Put', put(key, rng.randbytes(rng.randrange(2000)))),
-                       c.call(KV + 'Range', field(1, key)),
-                       c.call(KV + 'Range', field(1, key) + field(7, 1)),
-                       c.call(KV + 'Txn', success),
-                       c.call(KV + 'DeleteRange', field(1, b'k%d' % rng.randrange(1000))),
-                       c.call('/etcdserverpb.Cluster/MemberList', b''),
-                       c.call(MAINTENANCE + 'Status', b''),
-                       c.call('/grpc.health.v1.Health/Check', b'')]
-            for s in streams:
-                c.drain(s)
+            for s in [c.call(put(key, rng.randbytes(rng.randrange(2000))), KV + 'Put'),
+                      c.call(pb.RangeRequest(key=key)), c.call(pb.RangeRequest(key=key, serializable=True)),
+                      c.call(txn(success=[rng.choice([op_put(key, b'txn'), op_range(key)])]), KV + 'Txn'),
+                      c.call(pb.DeleteRangeRequest(key=b'k%d' % rng.randrange(1000)), KV + 'DeleteRange'),
+                      *(c.call(b'', path) for path in (CLUSTER + 'MemberList', MAINTENANCE + 'Status', HEALTH + 'Check'))]:
+                c.wait(s)
         c.close()
 
     def large(self, rng):
         c = self.client(rng)
-        c.drain(c.call(KV + 'Put', put(b'big/%02d' % rng.randrange(30), b'x' * rng.randrange(60000))))
+        c.wait(c.call(put(b'big/%02d' % rng.randrange(30), b'x' * rng.randrange(60000)), KV + 'Put'))
         for name in ('Range', 'RangeStream'):
-            c.drain(c.call(KV + name, BIG))
+            c.wait(c.call(BIG, KV + name))
         c.close()
 
     def cancels(self, rng):
         c = self.client(rng)
         for _ in range(10):
-            path, body = rng.choice([(KV + 'Range', BIG), (KV + 'RangeStream', BIG),
-                                     (MAINTENANCE + 'Snapshot', b''), (KV + 'Put', put(b'c', b'x' * 5000)),
-                                     (KV + 'Txn', None)])
-            s = c.call(path, body, end=rng.random() < 0.8)
+            path, body = rng.choice([(KV + 'Range', BIG), (KV + 'RangeStream', BIG), (MAINTENANCE + 'Snapshot', b''),
+                                     (KV + 'Put', put(b'c', b'x' * 5000)), (KV + 'Txn', None)])
+            s = c.open(path=path) if body is None else c.call(body, path, h2raw.END_STREAM if rng.random() < 0.8 else 0)
             if body is not None and rng.random() < 0.5:
-                c.sock.settimeout(0.05)
-                try:
-                    c.read_until(lambda c: c.data_bytes.get(s, 0) > 0 or s in c.ended)
-                except TimeoutError:
-                    pass
-                c.sock.settimeout(HANG_S)
+                c.s.settimeout(0.05)
+                with contextlib.suppress(TimeoutError):
+                    c.wait_for_data(s)
+                c.s.settimeout(HANG_S)
             c.reset(s)
         if rng.random() < 0.5:
-            c.call(KV + 'Range', BIG)
+            c.call(BIG)
         c.close()
 
     def pages(self, rng):
@@ -125,14 +113,13 @@ class Load:
                  for _ in range(rng.randrange(1, 30))]
         for s in socks:
             s.sendall(rng.choice([b'', b'GET /health HTTP/1.1\r\nHost: h\r\n\r\n', b'GET /met', b'rubbish\n',
-                                  h2client.PREFACE, b'GET / HTTP/1.1\r\nHost: h\r\n\r\n' * 3]))
+                                  h2raw.PREFACE, b'GET / HTTP/1.1\r\nHost: h\r\n\r\n' * 3]))
         for s in socks:
             s.close()
 
     def idle_streams(self, rng):
         c = self.client(rng)
-        s = c.call('/grpc.health.v1.Health/Watch', b'')
-        c.read_until(lambda c: c.data_bytes.get(s, 0) > 0)
+        c.wait(c.call(b'', HEALTH + 'Watch'), 1)
         self.stop.wait(rng.random())
         c.close()
 
@@ -141,26 +128,26 @@ class Load:
         write.
         """
         c = self.client(rng)
-        s = c.call(WATCH, field(1, field(1, b'k') + field(2, b'l') + field(4, 1)), end=False)
+        s = c.call(create_watch(b'k', b'l', progress_notify=True), WATCH, flags=0)
         for i in range(1, 20):
-            start = field(3, rng.randrange(1, 200)) if rng.random() < 0.5 else b''
-            c.send(s, field(1, field(1, b'k%d' % rng.randrange(50)) + start + field(6, 1) + field(8, 1)))
-            c.send(s, rng.choice([field(2, field(1, rng.randrange(i))), field(3, b'')]))
-        c.read_until(lambda c: c.data_bytes.get(s, 0) > 20000 or s in c.ended, frames=50)
+            start = rng.choice([0, rng.randrange(1, 200)])
+            c.send(h2raw.data(s, create_watch(b'k%d' % rng.randrange(50), start_revision=start, prev_kv=True, fragment=True)))
+            c.send(h2raw.data(s, rng.choice([pb.WatchRequest(cancel_request={'watch_id': rng.randrange(i)}), pb.WatchRequest(progress_request={})])))
+        c.wait(s, 20)
         c.close()
 
     def leases(self, rng):
         c = self.client(rng)
         ids = [rng.randrange(1, 1 << 40) for _ in range(5)]
-        renewals = c.call(LEASE + 'LeaseKeepAlive', field(1, ids[0]), end=False)
+        renewals = c.call(pb.LeaseKeepAliveRequest(ID=ids[0]), LEASE + 'LeaseKeepAlive', flags=0)
         for lease in ids:
-            c.drain(c.call(LEASE + 'LeaseGrant', field(1, rng.randrange(1, 4)) + field(2, lease)))
-            c.drain(c.call(KV + 'Put', put(b'k%d' % rng.randrange(50), b'leased') + field(3, lease)))
-            c.send(renewals, field(1, lease))
-            c.drain(c.call(LEASE + 'LeaseTimeToLive', field(1, lease) + field(2, 1)))
-        c.drain(c.call(LEASE + 'LeaseLeases', b''))
-        c.drain(c.call(LOCK + 'Lock', field(1, b'mine%d' % rng.randrange(99)) + field(2, ids[1])))
-        c.drain(c.call(LEASE + 'LeaseRevoke', field(1, ids[1])))
+            c.wait(c.call(pb.LeaseGrantRequest(TTL=rng.randrange(1, 4), ID=lease), LEASE + 'LeaseGrant'))
+            c.wait(c.call(pb.PutRequest(key=b'k%d' % rng.randrange(50), value=b'leased', lease=lease), KV + 'Put'))
+            c.send(h2raw.data(renewals, pb.LeaseKeepAliveRequest(ID=lease)))
+            c.wait(c.call(pb.LeaseTimeToLiveRequest(ID=lease, keys=True), LEASE + 'LeaseTimeToLive'))
+        c.wait(c.call(b'', LEASE + 'LeaseLeases'))
+        c.wait(c.call(pb.LockRequest(name=b'mine%d' % rng.randrange(99), lease=ids[1]), LOCK + 'Lock'))
+        c.wait(c.call(pb.LeaseRevokeRequest(ID=ids[1]), LEASE + 'LeaseRevoke'))
         c.close()
 
     def gateway(self, rng):
@@ -188,8 +175,8 @@ class Load:
         c = self.client(rng)
         for _ in range(20):
             for path, body in [(KV + 'Put', put(b'k1', b'u')), (KV + 'Range', BIG)]:
-                c.drain(c.call(path, body, headers=[('authorization', user)]))
-            c.reset(c.call(WATCH, field(1, field(1, b'k1')), headers=[('authorization', user)]))
+                c.wait(c.call(body, path, headers=[('authorization', user)]))
+            c.reset(c.call(create_watch(b'k1'), WATCH, headers=[('authorization', user)]))
         c.close()
         token = post(port, '/v3/auth/authenticate', root).json.get('token', '')
         post(port, '/v3/auth/user/changepw', {'name': 'u', 'password': 'p'}, headers=[('Authorization', token)])
@@ -198,21 +185,20 @@ class Load:
 
     def jobs(self, rng):
         c = self.client(rng)
-        s = c.call(KV + 'Put', put(b'jobs', b'1'))
-        c.drain(s)
+        c.wait(c.call(put(b'jobs', b'1'), KV + 'Put'))
         for method in rng.sample(['Hash', 'HashKV', 'Defragment', 'Snapshot', 'compact'], 2):
             if method == 'compact':
                 out, _, rc = self.server.ctl('get', 'jobs', '-w', 'json', ok=False)
                 if rc == 0:
                     rev = json.loads(out)['header']['revision']
-                    c.drain(c.call(KV + 'Compact', field(1, max(rev - 20, 1)) + field(2, 1)))
+                    c.wait(c.call(pb.CompactionRequest(revision=max(rev - 20, 1), physical=True), KV + 'Compact'))
             else:
-                c.drain(c.call(MAINTENANCE + method, b''))
+                c.wait(c.call(b'', MAINTENANCE + method))
         c.close()
 
     def h2load(self, rng):
         body = self.server.t.dir / 'body.bin'
-        body.write_bytes(h2client.message(put(b'load', b'v' * 256)))
+        body.write_bytes(h2raw.message(put(b'load', b'v' * 256)))
         subprocess.run(['h2load', '-n', '1000', '-c', str(rng.randrange(1, 20)), '-m', '20', '-t', '1', '-d',
                         str(body), '-H', 'content-type: application/grpc', '-H', 'te: trailers',
                         self.server.url + KV + 'Put'], capture_output=True, timeout=HANG_S)

@@ -15,9 +15,8 @@ import etcd3
 import grpc
 
 sys.path.insert(0, sys.argv[1])
+from api import field, fields
 from cairn_test import HANG_S, until
-from h2client import field
-from watch_stream import fields, kv
 
 host, port = sys.argv[2].rsplit(':', 1)
 client = etcd3.client(host=host, port=int(port))
@@ -294,11 +293,11 @@ def lock_service():
 
     def observed():
         data = next(stream)
-        return [decode_response(data)[0], list(kv(dict(fields(data))[2]).values())]
+        return [decode_response(data)[0], fields(dict(fields(data))[2])]
     check('Observe', observed)
     check('Proclaim', lambda: decode_response(call(election, 'Proclaim', field(1, key) + field(2, b'uno'))))
     check('Observe after Proclaim', observed)
-    check('Leader', lambda: kv(dict(fields(call(election, 'Leader', field(1, b'e'))))[2]))
+    check('Leader', lambda: fields(dict(fields(call(election, 'Leader', field(1, b'e'))))[2]))
     check('Campaign again', lambda: decode_response(call(election, 'Campaign', field(1, b'e') + field(2, 61) + field(3, b'1')))[0])
     check('Observe after Campaign', observed)
     second = channel.unary_unary(f'/{election}/Campaign').future(field(1, b'e') + field(2, 63) + field(3, b'two'),
