@@ -61,6 +61,12 @@ static inline bool slice_has_prefix(struct slice s, struct slice prefix)
     return s.len >= prefix.len && (prefix.len == 0 || memcmp(s.data, prefix.data, prefix.len) == 0);
 }
 
+/* Returns whether every byte of `s` is zero. */
+static inline bool slice_is_zero(struct slice s)
+{
+    return s.len == 0 || (s.data[0] == 0 && memcmp(s.data, s.data + 1, s.len - 1) == 0);
+}
+
 /* Returns true if the non-empty `text` occurs in `s`. */
 static inline bool slice_contains_cstr(struct slice s, const char *text)
 {

@@ -185,12 +185,6 @@ int env_remove_all(struct env_disk *disk, const char *path)
     return err == ERR_NOT_FOUND ? 0 : err;
 }
 
-/* Detects the unwritten part of a preallocated file. The copy already reads as zeros there. */
-static bool is_zero(const uint8_t *bytes, size_t n)
-{
-    return bytes[0] == 0 && memcmp(bytes, bytes + 1, n - 1) == 0;
-}
-
 int env_file_copy(struct env_file *from, struct env_file *to, void (*on_bytes)(void *arg, size_t n),
                   void *arg)
 {
@@ -203,7 +197,8 @@ int env_file_copy(struct env_file *from, struct env_file *to, void (*on_bytes)(v
         err = from->ops->read_at(from, chunk, COPY_BYTES, at, &n);
         err = err == 0 && n == 0 ? ERR_TRUNCATED : err;
         const struct slice part = slice_make(chunk, n);
-        if (err == 0 && !is_zero(chunk, n)) {
+        /* The copy already reads as zeros in the unwritten part of a preallocated file. */
+        if (err == 0 && !slice_is_zero(slice_make(chunk, n))) {
             err = to->ops->write_at(to, &part, 1, at);
         }
         if (err == 0 && on_bytes != NULL) {

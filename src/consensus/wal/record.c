@@ -134,22 +134,12 @@ int wal_record_parse(struct slice in, struct wal_record *out)
     return s.err;
 }
 
-static bool is_zero(const uint8_t *p, size_t len)
-{
-    for (size_t i = 0; i < len; i++) {
-        if (p[i] != 0) {
-            return false;
-        }
-    }
-    return true;
-}
-
 bool wal_record_is_torn(struct slice data, uint64_t off)
 {
     while (data.len > 0) {
         size_t piece = WAL_SECTOR_BYTES - (size_t)(off % WAL_SECTOR_BYTES);
         piece = piece < data.len ? piece : data.len;
-        if (is_zero(data.data, piece)) {
+        if (slice_is_zero(slice_make(data.data, piece))) {
             return true;
         }
         data = slice_skip(data, piece);

@@ -54,7 +54,7 @@ static int scan(const struct wal_source *tail, struct wal_remains *r)
     for (uint64_t off = r->start; err == 0 && off < tail->size; off += CHUNK_BYTES) {
         size_t n = 0;
         err = tail->file->ops->read_at(tail->file, chunk, cap, off, &n);
-        if (err == 0) {
+        if (err == 0 && !slice_is_zero(slice_make(chunk, n))) {
             scan_chunk(r, slice_make(chunk, n), (size_t)u64_min(n, CHUNK_BYTES), off);
         }
     }
