@@ -126,6 +126,7 @@ size_t blob_read(const struct blob *b, void *dst, size_t len, uint64_t off)
         size_t n = SIM_CHUNK_BYTES - at < left ? SIM_CHUNK_BYTES - at : left;
         const struct blob_chunk *c = idx < b->chunk_count ? b->chunks[idx] : NULL;
         if (c == NULL) {
+            n = idx < b->chunk_count ? n : left; /* most of a WAL segment was never written */
             memset(out, 0, n);
         } else {
             memcpy(out, c->data + at, n);

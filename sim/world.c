@@ -3,6 +3,7 @@
  * The simulated world: clock, hosts and scheduler.
  */
 #include <assert.h>
+#include <malloc.h>
 #include <string.h>
 
 #include "base/assert.h"
@@ -48,6 +49,9 @@ static const struct env_rand_ops rand_ops = {rand_fill};
 
 struct sim *sim_create(uint64_t seed)
 {
+    /* Tests create thousands of worlds. Returning their memory to the kernel took half the time. */
+    (void)mallopt(M_TRIM_THRESHOLD, 256 << 20);
+    (void)mallopt(M_MMAP_THRESHOLD, 32 << 20);
     struct sim *s = mem_zalloc(sizeof(*s));
     list_init(&s->hosts);
     prng_init(&s->prng, seed);
