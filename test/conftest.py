@@ -1,11 +1,11 @@
 # SPDX-License-Identifier: Apache-2.0
 """The pytest options and fixtures of all Python tests."""
 import re
+import sys
 
 import pytest
 
 import cairn_test
-import grpc_client
 
 
 def pytest_addoption(parser):
@@ -50,6 +50,7 @@ def t(request, build):
     yield test
     keep = request.config.getoption('--keep') and getattr(request.node, 'has_failed', False)
     test.close(keep)
-    grpc_client.close_clients()
+    if client := sys.modules.get('grpc_client'):  # most files do not need the library
+        client.close_clients()
     if keep:
         print(f'kept the files in {test.dir}')

@@ -15,6 +15,7 @@ from proxy import Proxy
 
 TOO_MANY = (8, 'etcdserver: too many requests')
 INTERNAL = 13
+TRICKLE_BYTES = 32 << 10  # a client that accepts nothing for 10 s is evicted, which a slow machine would reach
 KEY = pb.RangeRequest(key=b'a')
 
 
@@ -39,6 +40,8 @@ def test_unread_reads(t, method):
     for _ in range(400):
         numbers.append(silent.call(KEY, KV + method))
         assert len(other.call(KV + 'Range', KEY).kvs[0].value) == 1 << 20  # also keeps the member's queue short
+        if len(numbers) % 20 == 0:
+            silent.grow(numbers[0], TRICKLE_BYTES)
     assert memory_mib(p.process) < 200
     assert set(outcomes(silent, numbers)) == {(0, ''), TOO_MANY}
     assert outcomes(silent, [silent.call(KEY, KV + method)]) == [(0, '')]
@@ -77,6 +80,7 @@ def test_unread_writes(t):
     for _ in range(20):
         numbers += [silent.call(txn(success=[op_put(b'n', b'x'), op_range(b'a')]), KV + 'Txn') for _ in range(20)]
         other.put(b'other', b'')
+        silent.grow(numbers[0], TRICKLE_BYTES)
     assert memory_mib(p.process) < 300
     statuses = outcomes(silent, numbers)
     applied = [code for code, text in statuses if text != TOO_MANY[1]]  # the member rejects with another code

@@ -76,8 +76,7 @@ def test_large_responses(t):
     s = t.server().start()
     count, size, wait = 140, 1_000_000, '--command-timeout=60s'
     for variant in ('del', 'txn', 'sorted'):
-        for i in range(count):
-            s.ctl('put', f'big/{i:03}', input='x' * size)
+        Client(s.client_port).fill(b'big/', count, b'x' * size, batch=1)
         if variant == 'del':
             out = s.ctl('del', 'big/', '--prefix', '--prev-kv', wait)[0]
         elif variant == 'txn':
