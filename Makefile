@@ -28,7 +28,13 @@ PYTHON ?= $(firstword $(wildcard /usr/bin/python3) python3)
 WERROR = $(if $(CI),true,false)
 SETUP = meson setup -Dwerror=$(WERROR)
 # $(call set_option,NAME,JSON_VALUE,VALUE) reconfigures $(BUILD) unless the option has that value.
-set_option = grep -qF '"name": "$(1)", "value": $(2),' $(BUILD)/meson-info/intro-buildoptions.json || meson configure $(BUILD) -D$(1)=$(or $(3),$(2))
+has_option = grep -qF '"name": "$(1)", "value": $(2),' $(BUILD)/meson-info/intro-buildoptions.json
+set_option = $(call has_option,$(1),$(2)) || meson configure $(BUILD) -D$(1)=$(or $(3),$(2))
+# A first `make run`, `make test` or `make cluster` compiles with -O1, which is much faster. Other targets raise that to -O2.
+ifeq ($(CI)$(filter-out run test cluster,$(or $(MAKECMDGOALS),all)),)
+export QUICK_BUILD = -Doptimization=1
+endif
+optimize = $(if $(QUICK_BUILD),,! $(call has_option,optimization,"1") || meson configure $(BUILD) -Doptimization=2)
 
 .DEFAULT_GOAL := all
 .PHONY: all with-tests programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-standby sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
@@ -74,6 +80,7 @@ all: with-tests
 
 ## programs       build only the programs, without tests (half the time of all)
 programs: $(BUILD)/build.ninja
+	@$(optimize)
 	@ninja -C $(BUILD) -j $(JOBS) $(addprefix bin/,cairn cairnctl cairnutl etcd etcdctl etcdutl)
 
 ## deps           install the packages that `make all` needs (needs root or sudo)
@@ -86,7 +93,7 @@ clean:
 
 ### Test
 
-## test-all       run what CI runs (.ci/run): test, then the slower suites (needs Go and root; about 45 minutes on two cores)
+## test-all       run what CI runs (.ci/run): test, then the slower suites (needs Go and root; about 30 minutes on two cores)
 test-all:
 	@.ci/run
 
@@ -276,6 +283,7 @@ docs-reference: $(BUILD)/build.ninja
 
 ## install        install into $(DESTDIR)$(PREFIX); ETCD_NAMES=no omits etcd, etcdctl, etcdutl and the etcd.service alias
 install: $(BUILD)/build.ninja
+	@$(optimize)
 	@$(call set_option,prefix,"$(PREFIX)",$(PREFIX))
 	@$(call set_option,etcd_names,$(if $(filter no,$(ETCD_NAMES)),false,true))
 	@ninja -C $(BUILD) -j $(JOBS) installed
@@ -310,11 +318,12 @@ release:
 
 # The tests are left out at first, so that the programs need none of their dependencies.
 $(BUILD)/build.ninja: | program-deps
-	@$(SETUP) $(BUILD) --prefix $(PREFIX) -Dtests=$(HAS_TESTS) $(MESON_OPTS)
+	@$(SETUP) $(BUILD) --prefix $(PREFIX) -Dtests=$(HAS_TESTS) $(QUICK_BUILD) $(MESON_OPTS)
 
 HAS_TESTS = false
 with-tests: HAS_TESTS = true
 with-tests: deps $(BUILD)/build.ninja
+	@$(optimize)
 	@$(call set_option,tests,true)
 	@$(if $(CI),$(call set_option,werror,true))
 
@@ -338,7 +347,7 @@ build-asan-server/build.ninja: | deps
 	@$(SETUP) build-asan-server -Db_sanitize=address,undefined -Db_lundef=false -Dtests=false -Doptimization=0
 
 build-tsan/build.ninja: | deps
-	@$(SETUP) build-tsan -Db_sanitize=thread -Db_lundef=false
+	@$(SETUP) build-tsan -Doptimization=1 -Db_sanitize=thread -Db_lundef=false
 
 asan-programs: build-asan/build.ninja
 	@ninja -C build-asan -j $(JOBS)

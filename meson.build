@@ -17,6 +17,9 @@ add_project_arguments(cc.get_supported_arguments(
 if get_option('optimization') != '0' # glibc warns without optimization
   # Some compilers predefine it with another value.
   add_project_arguments('-U_FORTIFY_SOURCE', '-D_FORTIFY_SOURCE=2', language: 'c')
+  if get_option('debug') # enough for backtraces, and faster to compile and link
+    add_project_arguments('-g1', language: 'c')
+  endif
 endif
 # Only the server uses link-time optimization. The other programs link normally, so the objects are fat.
 server_link_args = []

@@ -36,10 +36,12 @@ BASIC = [f'test/e2e/{name}_test.py' for name in ('kubernetes_runbook', 'single_m
 DEBIAN_TESTING = 'test/package/debian_testing_test.py'
 # These files take longest, mostly waiting. They start first, so that the others run in the meantime.
 SLOWEST = [*(f'test/interop/{name}_test.py' for name in ('side_by_side', 'cluster_side_by_side', 'mixed', 'diff_watch', 'standby_etcd')),
-           *(f'test/e2e/{name}_test.py' for name in ('restore_guard', 'self_replace', 'standby', 'systemd'))]
-# These suites only compute, so they use the CPU time that the end-to-end tests leave. Their timeouts allow for that.
-BACKGROUND = ['sim', 'crash']
-BACKGROUND_SLOWDOWN = 10
+           *(f'test/e2e/{name}_test.py' for name in ('restore_guard', 'bootstrap', 'page_repair', 'self_replace', 'operations',
+                                                     'recovery_docs', 'backup_observed', 'standby', 'systemd', 'single_member'))]
+# The WAITING suites leave CPU time unused. The COMPUTING suites run beside them at a low priority, with longer timeouts.
+WAITING = ['e2e-basic', 'e2e', 'etcd']
+COMPUTING = ['unit', 'seeds', 'sim', 'commit-seeds', 'crash', 'check']
+SLOWDOWN = 10
 # Timeouts detect hangs. They are generous, because no test measures speed.
 HANG_S = 900
 NIGHTLY_HANG_S = 6 * 3600
@@ -116,7 +118,7 @@ class Runner:
         self.build = build
         self.directory = ROOT / build / 'test-results'
         self.suite = ''
-        self.prebuild = self.background = None
+        self.background = None
 
     def path(self, name, suffix):
         return self.directory / self.suite / (name.replace('/', '-').replace(' ', '-') + suffix)
@@ -161,27 +163,18 @@ class Runner:
         if self.make(target, 2 * HANG_S).failed:
             raise RuntimeError(f'make {target} failed')
 
-    def start_when_idle(self, name, command):
-        return Process(Job(name, ['chrt', '--idle', '0', *command], None), self.directory / f'{name}.log')
-
-    def start_background(self):
-        """Starts the BACKGROUND suites, and builds the programs of the suites tsan, asan-server and fuzz.
-
-        Those suites repeat the make command, so the result of this one does not matter.
-        """
-        self.background = self.start_when_idle('background', [sys.executable, sys.argv[0], '--build', self.build, '--only', ','.join(BACKGROUND)])
-        self.prebuild = self.start_when_idle('prebuild', self.make_command('-k', 'tsan-programs', 'asan-server-programs', 'fuzz-programs'))
+    def start_background(self, names):
+        """Starts these suites in another process, which saves their results."""
+        command = ['nice', sys.executable, sys.argv[0], '--build', self.build, '--only', ','.join(names)]
+        self.background = Process(Job(', '.join(names), command, None), self.directory / 'background.log')
 
     def finish_background(self):
-        """Waits for the BACKGROUND suites, which save their own results, and prints their output."""
-        print(f'== waiting for {" and ".join(BACKGROUND)}', flush=True)
-        self.background.process.wait()
-        print(self.background.output().rstrip().rpartition('\n')[0], flush=True)  # without the total
-
-    def stop_prebuild(self):
-        if self.prebuild is not None:
-            self.prebuild.stop()
-            self.prebuild = None
+        """Waits for the suites in the background, if any, and prints their output."""
+        if self.background is not None:
+            print(f'== waiting for {self.background.job.name}', flush=True)
+            self.background.process.wait()
+            print(self.background.output().rstrip().rpartition('\n')[0], flush=True)  # without the total
+            self.background = None
 
     def meson(self, *suites, build=None, slowdown=1, env=None):
         build = build or self.build
@@ -230,7 +223,7 @@ class Runner:
 def e2e(r):
     r.prepare('reference-programs')
     # Most of these tests wait most of the time.
-    return r.pytest(['test/e2e', *(f'--ignore={path}' for path in BASIC)], 'not nightly', parallel=4)
+    return r.pytest(['test/e2e', *(f'--ignore={path}' for path in BASIC)], 'not nightly', parallel=6)
 
 
 def etcd(r):
@@ -247,24 +240,20 @@ def commit_seeds(r):
 
 
 def check(r):
-    r.stop_prebuild()
-    return r.make('check', 2 * HANG_S)
+    return r.make('check', HANG_S * SLOWDOWN)
 
 
 def tsan(r):
-    r.stop_prebuild()
     r.prepare('tsan-programs')
     return r.pytest(['test/tsan'], build='build-tsan')
 
 
 def asan_server(r):
-    r.stop_prebuild()
     r.prepare('asan-server-programs')
     return r.pytest(['test/asan'], build='build-asan-server')
 
 
 def fuzz(r):
-    r.stop_prebuild()
     r.prepare('fuzz-programs')
     return r.program('fuzz', ['tools/fuzz.sh', '', '2'])
 
@@ -289,15 +278,15 @@ def systemd(r):
 
 # name: (description, function)
 SUITES = {
-    'unit': ('unit tests', lambda r: r.meson('unit')),
+    'unit': ('unit tests', lambda r: r.meson('unit', slowdown=SLOWDOWN)),
     'seeds': ('simulator seeds 1 to 50', lambda r: r.meson('seeds')),
     'e2e-basic': ('the most important end-to-end tests', lambda r: r.pytest(BASIC, 'not nightly', parallel=4)),
     'e2e': ('the other end-to-end tests', e2e),
     'etcd': ("etcd 3.7 side by side, in mixed clusters and on Cairn's files; the files of Debian's etcd", etcd),
     'sim': ('simulator seeds 51 to 200, all scenarios, determinism, 100 wipes with --join, a standby',
-            lambda r: r.meson('sim', slowdown=BACKGROUND_SLOWDOWN)),
+            lambda r: r.meson('sim', slowdown=SLOWDOWN)),
     'commit-seeds': ('simulator seeds derived from the commit', commit_seeds),
-    'crash': ('crash consistency tests', lambda r: r.meson('crash', slowdown=BACKGROUND_SLOWDOWN)),
+    'crash': ('crash consistency tests', lambda r: r.meson('crash', slowdown=SLOWDOWN)),
     'check': ('make check', check),
     'tsan': ('a server under mixed load, with ThreadSanitizer', tsan),
     'asan-server': ('legal but unusual clients against a member and the proxies, with ASan and UBSan', asan_server),
@@ -337,15 +326,15 @@ def run_suites(runner, names):
         (runner.directory / f'{name}.json').unlink(missing_ok=True)
     names = [name for name in names if name not in omitted]
     try:
-        if {'e2e', 'tsan', 'fuzz', *BACKGROUND} <= set(names) and shutil.which('chrt'):
-            runner.start_background()
-            names = [name for name in names if name not in BACKGROUND]
+        if set(names) & set(WAITING) and (computing := [name for name in names if name in COMPUTING]):
+            runner.start_background(computing)
+            names = [name for name in names if name not in COMPUTING]
         for name in names:
+            if name not in WAITING:
+                runner.finish_background()
             runner.run_suite(name, SUITES[name][1])
-        if runner.background is not None:
-            runner.finish_background()
+        runner.finish_background()
     finally:
-        runner.stop_prebuild()
         if runner.background is not None:
             runner.background.stop()
 
