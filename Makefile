@@ -31,11 +31,15 @@ SETUP = meson setup -Dwerror=$(WERROR)
 has_option = grep -qF '"name": "$(1)", "value": $(2),' $(BUILD)/meson-info/intro-buildoptions.json
 set_option = $(call has_option,$(1),$(2)) || meson configure $(BUILD) -D$(1)=$(or $(3),$(2))
 # A first `make run`, `make test` or `make cluster` compiles with -O1, which is much faster. Other targets raise that to -O2.
-ifeq ($(CI)$(filter-out run test cluster,$(or $(MAKECMDGOALS),all)),)
+ifeq ($(CI)$(MESON_OPTS)$(filter-out run test cluster,$(or $(MAKECMDGOALS),all)),)
 export QUICK_BUILD = -Doptimization=1
 endif
 optimize = $(if $(QUICK_BUILD),,! $(call has_option,optimization,"1") || meson configure $(BUILD) -Doptimization=2)
+# After `sudo make install`, the build directory must still belong to its owner.
+as_owner = $(if $(filter 0,$(shell id -u)),$(shell stat -c 'setpriv --reuid=%u --regid=%g --clear-groups' $(BUILD) | grep -v reuid=0))
 
+# Two goals must not configure one directory at the same time. Ninja uses all cores.
+.NOTPARALLEL:
 .DEFAULT_GOAL := all
 .PHONY: all with-tests programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-standby sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
 
@@ -283,10 +287,7 @@ docs-reference: $(BUILD)/build.ninja
 
 ## install        install into $(DESTDIR)$(PREFIX); ETCD_NAMES=no omits etcd, etcdctl, etcdutl and the etcd.service alias
 install: $(BUILD)/build.ninja
-	@$(optimize)
-	@$(call set_option,prefix,"$(PREFIX)",$(PREFIX))
-	@$(call set_option,etcd_names,$(if $(filter no,$(ETCD_NAMES)),false,true))
-	@ninja -C $(BUILD) -j $(JOBS) installed
+	@$(as_owner) $(MAKE) --no-print-directory installed-programs
 	@DESTDIR=$(DESTDIR) meson install -C $(BUILD) --no-rebuild $(if $(DESTDIR),--destdir $(DESTDIR))
 
 ## deb            build packages for this Debian release in build/deb/: cairn, cairn-client, cairn-etcd-compat
@@ -326,6 +327,13 @@ with-tests: deps $(BUILD)/build.ninja
 	@$(optimize)
 	@$(call set_option,tests,true)
 	@$(if $(CI),$(call set_option,werror,true))
+
+.PHONY: installed-programs
+installed-programs:
+	@$(optimize)
+	@$(call set_option,prefix,"$(PREFIX)",$(PREFIX))
+	@$(call set_option,etcd_names,$(if $(filter no,$(ETCD_NAMES)),false,true))
+	@ninja -C $(BUILD) -j $(JOBS) installed
 
 .PHONY: program-deps
 program-deps:
