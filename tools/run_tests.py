@@ -46,6 +46,7 @@ SLOWDOWN = 10
 HANG_S = 900
 NIGHTLY_HANG_S = 6 * 3600
 INTERRUPT_S = 30  # for an interrupted job to print where it was and to clean up
+STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 PROGRESS_S = 60
 COMMIT_SEEDS = 3  # few, because a rare simulator failure would block an unrelated change
 # These would hide failures: the first can deselect tests, and the second overwrites the expected output of golden scripts.
@@ -85,7 +86,8 @@ class Process:
         """Interrupts the job if it is still running, and kills what remains of its process group."""
         with contextlib.suppress(ProcessLookupError):
             if self.process.poll() is None:
-                os.killpg(self.process.pid, signal.SIGINT)
+                # On SIGINT, pytest prints where it was, but Meson cancels only one test.
+                os.killpg(self.process.pid, signal.SIGTERM if self.job.command[0] == 'meson' else signal.SIGINT)
                 with contextlib.suppress(subprocess.TimeoutExpired):
                     self.process.wait(INTERRUPT_S)
             os.killpg(self.process.pid, signal.SIGKILL)
@@ -165,7 +167,7 @@ class Runner:
 
     def start_background(self, names):
         """Starts these suites in another process, which saves their results."""
-        command = ['nice', sys.executable, sys.argv[0], '--build', self.build, '--only', ','.join(names)]
+        command = ['nice', sys.executable, os.path.abspath(sys.argv[0]), '--build', self.build, '--only', ','.join(names)]
         self.background = Process(Job(', '.join(names), command, None), self.directory / 'background.log')
 
     def finish_background(self):
@@ -339,6 +341,13 @@ def run_suites(runner, names):
             runner.background.stop()
 
 
+def interrupt(*_):
+    """Stops the jobs. Further signals must not abort that."""
+    for number in STOP_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+    raise KeyboardInterrupt
+
+
 def main():
     ap = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter,
                                  usage=argparse.SUPPRESS)
@@ -352,9 +361,10 @@ def main():
         for name, suites in SETS.items():
             print(f'{name}:', *(f'  {suite:13} {SUITES[suite][0]}' for suite in suites), sep='\n')
         return 0
-    # Both signals must stop the jobs. A handler also resets an inherited SIG_IGN, which the jobs would inherit too.
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, signal.default_int_handler)
+    # A handler also resets an inherited SIG_IGN, which the jobs would inherit too. Only that of nohup is kept.
+    for number in STOP_SIGNALS:
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, interrupt)
     runner, names = Runner(args.build), suite_names(args.only or args.summary or '')
     if args.only:
         run_suites(runner, names)

@@ -13,8 +13,9 @@ flock 9
 rm -rf "$2.tmp"
 mkdir "$2.tmp"
 cd "$2.tmp"
-# The download fails if the package lists are outdated.
-apt-get download -qq "$2" || { apt-get update -qq && apt-get download -qq "$2"; }
+# The download fails if the package lists are outdated. Private lists can be updated without root.
+private_apt() { apt-get -qq -o Dir::State::Lists="$PWD/lists" -o Dir::Cache="$PWD" "$@"; }
+apt-get download -qq "$2" || { mkdir -p lists/partial && private_apt update && private_apt download "$2"; }
 dpkg-deb -x "$2"_*.deb files
 mv files "../$2"
 cd ..

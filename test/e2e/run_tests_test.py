@@ -1,7 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that tools/run_tests.py, tools/check.py and .ci/run report a failure whenever a required test did not run and pass."""
 import json
+import os
 import shutil
+import signal
+import subprocess
 import sys
 
 import pytest
@@ -9,7 +12,7 @@ import pytest
 import check
 import run_tests
 import test_results
-from cairn_test import ROOT
+from cairn_test import HANG_S, ROOT, environment, until
 from test_results import Result
 
 PASSING = 'def test_a(t):\n    pass\n'
@@ -21,7 +24,7 @@ def counts(result):
 
 
 def second_test(statement):
-    return f'import os, sys, threading, pytest\nfrom cairn_test import Skip\n{PASSING}def test_b(t):\n    {statement}\n'
+    return f'import os, sys, threading, pytest\nfrom cairn_test import HANG_S, environment, until, Skip\n{PASSING}def test_b(t):\n    {statement}\n'
 
 
 @pytest.fixture
@@ -165,3 +168,21 @@ def test_ci_fails_if_a_required_suite_did_not_run(t, tree, omitted):
     required, missing = run_tests.suite_names('test,rest'), run_tests.suite_names(omitted)
     assert out.splitlines()[-1] == f'{len(required) - len(missing)} passed, {len(missing)} failed, 0 skipped', out
     assert status == (1 if missing else 0), out
+
+
+@pytest.mark.parametrize('number', [signal.SIGINT, signal.SIGHUP])
+def test_repeated_signals_stop_all_suites(t, tree, number):
+    """Each job ignores SIGINT until the test has signaled twice. One suite runs in the background."""
+    (t.dir / 'fake.py').write_text(
+        'import run_tests\n'
+        'job = "trap \'touch $0.stopping\' INT; echo $$ > $0.new; mv $0.new $0; for i in $(seq 600); do [ -e go ] && break; sleep 0.1; done"\n'
+        'run_tests.SUITES = dict.fromkeys(run_tests.SUITES, ("", lambda r: r.program(r.suite, ["sh", "-c", job, r.suite])))\n'
+        'run_tests.main()\n')
+    t.processes.append(runner := subprocess.Popen([sys.executable, 'fake.py', '--only', 'unit,e2e'], cwd=t.dir, env=environment({'PYTHONPATH': 'tools'}),
+                                                  preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL)))
+    pids = [until(f'{name} runs', lambda: (t.dir / name).exists() and int((t.dir / name).read_text())) for name in ('unit', 'e2e')]
+    runner.send_signal(number)
+    until('the job is interrupted', (t.dir / 'e2e.stopping').exists)
+    runner.send_signal(number)
+    (t.dir / 'go').touch()
+    assert runner.wait(HANG_S) != 0 and not any(os.path.exists(f'/proc/{pid}') for pid in pids)

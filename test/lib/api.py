@@ -86,6 +86,7 @@ def fields(data):
     def take(length):
         nonlocal at
         at += length
+        assert at <= len(data), 'truncated message'
         return data[at - length:at]
 
     def number():

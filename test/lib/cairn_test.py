@@ -30,10 +30,11 @@ SURVEY_COMMANDS = {'doctor', 'move-leader', 'pki', 'quota', 'status', 'top', 'up
 # The developer's settings must not reach the programs under test, so they are removed from this process, once for all
 # children. The harness's own variables are among them, because the server warns about unknown ones.
 OUTER_ENV = {name: os.environ.pop(name) for name in list(os.environ)
-             if re.fullmatch(r'(ETCD|CAIRN|GOFAIL_|AWS_).*|GOTRACEBACK|NOTIFY_SOCKET|WATCHDOG_USEC|(?i:(https?|all|no)_proxy)', name)}
+             if re.fullmatch(r'(ETCD|CAIRN|GOFAIL_|AWS_).*|GOTRACEBACK|NOTIFY_SOCKET|WATCHDOG_USEC|(?i:(https?|grpc|all|no)_proxy)', name)}
 # For children that download packages.
 PROXY_ENV = {name: value for name, value in OUTER_ENV.items() if name.lower().endswith('_proxy')}
 os.environ['CAIRNCTL_CONFIG'] = 'none'
+os.umask(0o022)
 
 
 def environment(*additions):

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "os/os.h"
@@ -60,6 +61,7 @@ bool test_filter_syscall(uint32_t number, uint32_t action)
 
 int main(void)
 {
+    umask(022); /* the tests check file modes */
     int failed = os_disk_tests() + os_exec_tests() + os_net_tests() + os_send_queue_tests() +
                  os_host_tests() + os_log_sink_tests() + os_log_file_tests() +
                  os_async_log_tests() + os_thread_tests() + os_srv_tests() + os_failpoint_tests() +
