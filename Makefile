@@ -36,7 +36,8 @@ export QUICK_BUILD = -Doptimization=1
 endif
 optimize = $(if $(QUICK_BUILD),,! $(call has_option,optimization,"1") || meson configure $(BUILD) -Doptimization=2)
 # After `sudo make install`, the build directory must still belong to its owner.
-as_owner = $(if $(filter 0,$(shell id -u)),$(shell stat -c 'setpriv --reuid=%u --regid=%g --clear-groups' $(BUILD) | grep -v reuid=0))
+OWNER_ENV = env HOME=/nonexistent PATH=/usr/local/bin:/usr/bin:/bin # root's own directories are not readable
+as_owner = $(if $(filter 0,$(shell id -u)),$(shell stat -c 'setpriv --reuid=%u --regid=%g --clear-groups $(OWNER_ENV)' $(BUILD) | grep -v reuid=0))
 
 # Two goals must not configure one directory at the same time. Ninja uses all cores.
 .NOTPARALLEL:
@@ -334,6 +335,7 @@ installed-programs:
 	@$(call set_option,prefix,"$(PREFIX)",$(PREFIX))
 	@$(call set_option,etcd_names,$(if $(filter no,$(ETCD_NAMES)),false,true))
 	@ninja -C $(BUILD) -j $(JOBS) installed
+	@rm -f $(BUILD)/meson-logs/install-log.txt # it may belong to root
 
 .PHONY: program-deps
 program-deps:
