@@ -5,7 +5,7 @@
  *     simulator --seed 7 [--scenario name] [--steps n] [--trace file] [--log]
  *     simulator --from 1 --count 200 [--twice]
  *     simulator --from 1 --hours 1
- *     simulator --scenario all
+ *     simulator --scenario all --count 3
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -168,7 +168,7 @@ static void run_scenarios(const struct args *a, struct totals *t)
     for (size_t i = 0; i < scenario_count(); i++) {
         const struct scenario *s = scenario_at(i);
         uint64_t failed = t->failed;
-        for (uint64_t k = 0; k < SCENARIO_SEEDS; k++) {
+        for (uint64_t k = 0; k < a->count; k++) {
             run_seed(a, s, a->seed + k, t);
         }
         (void)printf("%-24s %-40s %s\n", s->name, s->description,

@@ -16,12 +16,14 @@ if get_option('tests')
   simulator = executable('simulator', simulator_sources, include_directories: inc,
     dependencies: [sim_dep, bucket_dep, auto_restore_dep, restore_dep, threads_dep])
 
-  # 200 seeds (the first 50 in `make test`), every scenario, and a determinism check.
+  # Seeds 1 to 50 run in `make test`. CI adds 50 more, one seed of every scenario and a determinism check. The rest is nightly.
   foreach first : range(1, 200, 25)
     test('sim-seeds-@0@'.format(first), simulator, args: ['--from', first.to_string(), '--count', '25'],
-      suite: first <= 50 ? 'seeds' : 'sim', timeout: 1200)
+      suite: ['seeds', 'sim', 'sim-more', 'sim-more'][first / 50], timeout: 1200)
   endforeach
   test('sim-scenarios', simulator, args: ['--scenario', 'all'], suite: 'sim', timeout: 1200, priority: 1)
+  test('sim-scenarios-more', simulator, args: ['--scenario', 'all', '--from', '2', '--count', '4'], suite: 'sim-more',
+    timeout: 2400, priority: 1)
   test('sim-twice', simulator, args: ['--from', '1', '--count', '8', '--twice'], suite: 'sim',
     timeout: 1200)
 

@@ -565,26 +565,30 @@ static const struct segment *inbox_head(const struct sim_end *e)
                          : container_of((struct list_node *)(uintptr_t)first, struct segment, node);
 }
 
+static bool is_inbound_cut(const struct sim_end *e)
+{
+    return e->peer_host != NULL && sim_is_cut(e->host->sim, e->peer_host, e->host);
+}
+
 /* Returns the time of the next event of `e`, or UINT64_MAX. */
 static uint64_t end_next_ns(struct sim_end *e)
 {
-    const struct sim *s = e->host->sim;
-    bool is_cut = e->peer_host != NULL && sim_is_cut(s, e->peer_host, e->host);
     const struct segment *seg = inbox_head(e);
     if (e->must_accept) {
         return e->host->net.is_accept_failing || e->listener->is_held ? UINT64_MAX : e->due_ns;
     }
     switch (e->state) {
-    case END_CLOSED: return e->is_remote_close && is_cut ? UINT64_MAX : e->due_ns;
+    case END_CLOSED: return e->is_remote_close && is_inbound_cut(e) ? UINT64_MAX : e->due_ns;
     case END_CLOSING: return e->deadline_ns;
-    case END_CONNECTING:
-        is_cut |= sim_is_cut(s, e->host, e->peer_host);
+    case END_CONNECTING: {
+        bool is_cut = is_inbound_cut(e) || sim_is_cut(e->host->sim, e->host, e->peer_host);
         return is_cut || e->deadline_ns < e->begin_ns ? e->deadline_ns : e->begin_ns;
+    }
     case END_OPEN:
     default: break;
     }
     uint64_t next = e->must_drain ? e->due_ns : UINT64_MAX;
-    if (seg != NULL && !e->is_paused && !is_cut && seg->due_ns < next) {
+    if (seg != NULL && !e->is_paused && seg->due_ns < next && !is_inbound_cut(e)) {
         next = seg->due_ns;
     }
     return e->probe_ns != 0 && e->probe_ns < next ? e->probe_ns : next;

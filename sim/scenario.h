@@ -11,8 +11,6 @@
 
 #include "sim/run.h"
 
-enum { SCENARIO_SEEDS = 3 };
-
 struct scenario {
     const char *name;
     const char *description; /* the bug or document that it covers */

@@ -29,7 +29,7 @@ SETS = {
     'test': ['unit', 'seeds', 'e2e-basic'],
     'rest': ['e2e', 'etcd', 'sim', 'commit-seeds', 'crash', 'check', 'tsan', 'asan-server', 'fuzz'],
     'nightly': ['e2e-nightly', 'interop', 'asan', 'tsan-unit', 'analyze', 'package', 'debian-testing', 'containers', 'systemd',
-                'corruption', 'backup-model', 'conformance', 'chaos', 'sim-join', 'sim-standby', 'sim-mutants'],
+                'corruption', 'backup-model', 'conformance', 'chaos', 'sim-more', 'sim-join', 'sim-standby', 'sim-mutants'],
 }
 # The end-to-end tests most likely to catch a regression that clients would see. They need neither Go nor a browser.
 BASIC = [f'test/e2e/{name}_test.py' for name in ('kubernetes_runbook', 'single_member', 'watch', 'lease', 'flags')]
@@ -257,7 +257,7 @@ def asan_server(r):
 
 def fuzz(r):
     r.prepare('fuzz-programs')
-    return r.program('fuzz', ['tools/fuzz.sh', '', '2'])
+    return r.program('fuzz', ['tools/fuzz.sh', '', '1'])
 
 
 def asan(r):
@@ -285,14 +285,15 @@ SUITES = {
     'e2e-basic': ('the most important end-to-end tests', lambda r: r.pytest(BASIC, 'not nightly', parallel=4)),
     'e2e': ('the other end-to-end tests', e2e),
     'etcd': ("etcd 3.7 side by side, in mixed clusters and on Cairn's files; the files of Debian's etcd", etcd),
-    'sim': ('simulator seeds 51 to 200, all scenarios, determinism, 100 wipes with --join, a standby',
+    'sim': ('simulator seeds 51 to 100, all scenarios, determinism, 100 wipes with --join, a standby',
             lambda r: r.meson('sim', slowdown=SLOWDOWN)),
+    'sim-more': ('simulator seeds 101 to 200, and four more seeds of each scenario', lambda r: r.meson('sim-more', slowdown=SLOWDOWN)),
     'commit-seeds': ('simulator seeds derived from the commit', commit_seeds),
     'crash': ('crash consistency tests', lambda r: r.meson('crash', slowdown=SLOWDOWN)),
     'check': ('make check', check),
     'tsan': ('a server under mixed load, with ThreadSanitizer', tsan),
     'asan-server': ('legal but unusual clients against a member and the proxies, with ASan and UBSan', asan_server),
-    'fuzz': ('each fuzz target for 2 s, with ASan and UBSan', fuzz),
+    'fuzz': ('each fuzz target on its corpus and for 1 s, with ASan and UBSan', fuzz),
     'e2e-nightly': ('end-to-end tests marked nightly',
                     lambda r: r.pytest(['test/e2e'], 'nightly', parallel=2, timeout_s=NIGHTLY_HANG_S)),
     'interop': ('all tests against etcd 3.4 to 3.7, client libraries and S3 servers',

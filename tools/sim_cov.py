@@ -22,7 +22,7 @@ def simulate(build, seeds):
     cores = os.cpu_count() or 2
     each = -(-seeds // cores)
     runs = [['--from', str(1 + i * each), '--count', str(each)] for i in range(cores)]
-    runs.append(['--scenario', 'all'])
+    runs.append(['--scenario', 'all', '--count', '3'])
     with concurrent.futures.ThreadPoolExecutor(cores) as pool:
         done = pool.map(lambda args: subprocess.run([build / 'sim/simulator', *args], check=False), runs)
         return all(r.returncode == 0 for r in done)

@@ -81,12 +81,12 @@ def until(description, probe, secs=HANG_S, details=None):
     """Polls probe() until it returns a truthy value, and returns that value. After `secs` seconds, fails with
     `description` and the result of details().
     """
-    end, pause_s = time.monotonic() + secs, 0.01
-    while time.monotonic() < end:
+    start, pause_s = time.monotonic(), 0.01
+    while (elapsed_s := time.monotonic() - start) < secs:
         if got := probe():
             return got
         time.sleep(pause_s)
-        pause_s = min(1.5 * pause_s, 0.1)
+        pause_s = min(1.5 * pause_s, max(0.1, elapsed_s / 10), 0.5)  # many probes start a process
     raise AssertionError(f'timed out waiting for: {description}' + (f'\n{details()}' if details else ''))
 
 
