@@ -262,6 +262,12 @@ failover: all
 	@tools/deps.sh build clients
 	@$(PYTHON) test/bench/bench_failover.py --build $(BUILD) $(ARGS)
 
+## gray-failures  compare with etcd under slow or partial faults of DNS, disks and links (needs root and Go; ARGS="--only packet_loss")
+.PHONY: gray-failures
+gray-failures: all
+	@tools/deps.sh build chaos clients
+	@$(PYTHON) test/bench/bench_gray_failures.py --build $(BUILD) $(ARGS)
+
 ## drill          disaster recovery drill: measure data loss (RPO) and recovery time (RTO) (ARGS="--runs 50 --jobs 10", --mib 2048)
 drill: all
 	@tools/deps.sh build clients

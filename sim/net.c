@@ -274,6 +274,11 @@ static size_t end_queued(struct env_conn *c)
     return end_of(c)->out.len;
 }
 
+static size_t end_undelivered(struct env_conn *c)
+{
+    return end_of(c)->out.len + end_of(c)->in_flight;
+}
+
 static void end_read_pause(struct env_conn *c)
 {
     end_of(c)->is_paused = true;
@@ -292,6 +297,7 @@ static const char *end_peer_name(struct env_conn *c)
 static const struct env_conn_ops end_ops = {
     .write = end_write,
     .queued = end_queued,
+    .undelivered = end_undelivered,
     .read_pause = end_read_pause,
     .read_resume = end_read_resume,
     .half_close = end_finish,
@@ -738,7 +744,7 @@ uint64_t sim_net_next_ns(struct sim_host *h)
 
 /* ---- lifecycle ---- */
 
-static const struct env_net_ops net_ops = {net_listen, net_connect};
+static const struct env_net_ops net_ops = {.listen = net_listen, .connect = net_connect};
 
 void sim_net_init(struct sim_host *h)
 {

@@ -29,7 +29,7 @@ SETS = {
     'test': ['unit', 'seeds', 'e2e-basic'],
     'rest': ['e2e', 'etcd', 'sim', 'commit-seeds', 'crash', 'check', 'tsan', 'asan-server', 'fuzz'],
     'nightly': ['e2e-nightly', 'interop', 'asan', 'tsan-unit', 'analyze', 'package', 'debian-testing', 'containers', 'systemd',
-                'corruption', 'backup-model', 'conformance', 'chaos', 'sim-more', 'sim-join', 'sim-standby', 'sim-mutants'],
+                'corruption', 'backup-model', 'conformance', 'chaos', 'gray-failures', 'sim-more', 'sim-join', 'sim-standby', 'sim-mutants'],
 }
 # The end-to-end tests most likely to catch a regression that clients would see. They need neither Go nor a browser.
 BASIC = [f'test/e2e/{name}_test.py' for name in ('kubernetes_runbook', 'single_member', 'watch', 'lease', 'flags')]
@@ -309,7 +309,7 @@ SUITES = {
                    lambda r: r.pytest(['test/containers'], timeout_s=NIGHTLY_HANG_S)),
     'systemd': ('the how-to pages on machines booted with systemd', systemd),
     **{target: (f'make {target}', functools.partial(Runner.make, target=target))
-       for target in ('corruption', 'backup-model', 'conformance', 'chaos', 'sim-join', 'sim-standby', 'sim-mutants')},
+       for target in ('corruption', 'backup-model', 'conformance', 'chaos', 'gray-failures', 'sim-join', 'sim-standby', 'sim-mutants')},
 }
 
 

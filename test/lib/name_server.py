@@ -1,4 +1,4 @@
-"""A DNS server for tests. It answers A and SRV queries over UDP and TCP from a dict, in threads of the test process.
+"""A DNS server for tests. It answers A, AAAA, PTR and SRV queries over UDP and TCP from a dict, in threads of the test process.
 
 records: {('m1.test.example', 'A'): ['127.0.0.1'], ('_x._tcp.test.example', 'SRV'): [(priority, weight, port,
 target)]}
@@ -8,6 +8,7 @@ runs in private mount and network namespaces (see private_namespaces), where tha
 """
 import contextlib
 import ctypes
+import ipaddress
 import os
 import pathlib
 import shutil
@@ -23,8 +24,8 @@ from cairn_test import Skip
 CLONE_FS, CLONE_NEWNS, CLONE_NEWNET = 0x200, 0x20000, 0x40000000
 RESOLV_CONF = 'nameserver 127.0.0.1\nsearch search.example\noptions timeout:1 attempts:1\n'
 
-A, SRV = 1, 33
-TYPES = {A: 'A', SRV: 'SRV'}
+A, PTR, AAAA, SRV = 1, 12, 28, 33
+TYPES = {A: 'A', PTR: 'PTR', AAAA: 'AAAA', SRV: 'SRV'}
 OK, NAME_ERROR = 0, 3
 UDP_BYTES_MAX = 512
 
@@ -34,8 +35,8 @@ def namespaces():
 
 
 @contextlib.contextmanager
-def private_namespaces():
-    """Moves the calling thread into new mount and network namespaces, in which /etc/resolv.conf names 127.0.0.1.
+def private_namespaces(resolv_conf=RESOLV_CONF):
+    """Moves the calling thread into new mount and network namespaces, in which /etc/resolv.conf has this content.
 
     Threads and processes that it starts inherit them. Raises Skip if they cannot be created.
     """
@@ -47,7 +48,7 @@ def private_namespaces():
             raise Skip('a private name server needs root and namespaces')
         try:
             assert all(a != b for a, b in zip(namespaces(), outside)), 'not running in private namespaces'
-            redirect_resolver()
+            redirect_resolver(resolv_conf)
             yield
         finally:
             libc.unshare(CLONE_FS)  # setns rejects a thread that shares its root directory with others
@@ -57,14 +58,14 @@ def private_namespaces():
             os.chdir(directory)
 
 
-def redirect_resolver():
+def redirect_resolver(resolv_conf):
     subprocess.run(['mount', '--make-rprivate', '/'], check=True)  # the host must not see the next mount
     subprocess.run(['ip', 'link', 'set', 'lo', 'up'], check=True)
     with tempfile.NamedTemporaryFile('w') as f:
-        f.write(RESOLV_CONF)
+        f.write(resolv_conf)
         f.flush()
         subprocess.run(['mount', '--bind', f.name, '/etc/resolv.conf'], check=True)
-    assert pathlib.Path('/etc/resolv.conf').read_text() == RESOLV_CONF
+    assert pathlib.Path('/etc/resolv.conf').read_text() == resolv_conf
 
 
 def wire_name(name):
@@ -83,25 +84,26 @@ def parse_question(packet):
 
 
 def data(kind, value):
-    """Encodes the RDATA of an A or SRV record."""
-    if kind == A:
-        return socket.inet_aton(value)
+    """Encodes the RDATA of a record."""
+    if kind != SRV:
+        return wire_name(value) if kind == PTR else ipaddress.ip_address(value).packed
     return struct.pack('>HHH', *value[:3]) + wire_name(value[3])
 
 
 class NameServer:
-    """Serves `records` on 127.0.0.1:53. `queries` lists the received (name, type) pairs.
+    """Serves `records` on port 53. `queries` lists the received (name, type) pairs. Names in `silent` get no reply over UDP.
 
     Create it only inside private_namespaces().
     """
-    def __init__(self):
-        self.records, self.queries = {}, []
+    def __init__(self, addresses=('127.0.0.1',)):
+        self.records, self.queries, self.silent = {}, [], set()
         names = self
 
         class Udp(socketserver.BaseRequestHandler):
             def handle(self):
                 packet, sock = self.request
-                sock.sendto(names.answer(packet, UDP_BYTES_MAX), self.client_address)
+                if parse_question(packet)[0] not in names.silent:
+                    sock.sendto(names.answer(packet, UDP_BYTES_MAX), self.client_address)
 
         class Tcp(socketserver.StreamRequestHandler):
             def handle(self):
@@ -109,10 +111,14 @@ class NameServer:
                 answer = names.answer(self.rfile.read(size), 65535)
                 self.wfile.write(struct.pack('>H', len(answer)) + answer)
 
-        for server in (socketserver.ThreadingUDPServer(('127.0.0.1', 53), Udp),
-                       socketserver.ThreadingTCPServer(('127.0.0.1', 53), Tcp)):
+        for server in [kind((address, 53), handler) for address in addresses
+                       for kind, handler in ((socketserver.ThreadingUDPServer, Udp), (socketserver.ThreadingTCPServer, Tcp))]:
             server.daemon_threads = True
             threading.Thread(target=server.serve_forever, daemon=True).start()
+
+    def add_host(self, name, address):
+        self.records = self.records | {(name, 'AAAA' if ':' in address else 'A'): [address],
+                                       (ipaddress.ip_address(address).reverse_pointer, 'PTR'): [name]}
 
     def answer(self, packet, size_max):
         """Returns the response packet, truncated if it exceeds `size_max` bytes."""

@@ -34,6 +34,7 @@
 #include "base/heap.h"
 #include "base/list.h"
 #include "base/slice.h"
+#include "base/strv.h"
 #include "env/io_priority.h"
 
 /* ---- clock ---- */
@@ -288,6 +289,8 @@ struct env_conn {
     /* set by the owner on accept; may be replaced later (TLS) */
     const struct env_conn_events *events;
     void *arg;
+    /* While connecting: the error that a timeout would give now, which names the stage. */
+    int timeout_err;
 };
 
 /* Keeps the bytes of a zero-copy write valid. `release` is called on the main thread when they are
@@ -307,6 +310,8 @@ struct env_conn_ops {
     /* Returns the bytes queued after the data that is being sent. The caller must bound them
      * (LIMIT_CONN_OUT_BYTES). */
     size_t (*queued)(struct env_conn *c);
+    /* Returns the written bytes that the peer's kernel has not acknowledged. May be NULL. */
+    size_t (*undelivered)(struct env_conn *c);
     void (*read_pause)(struct env_conn *c);
     void (*read_resume)(struct env_conn *c);
     /* Shuts down the sending side after the queued data. Reading continues, and close must still be
@@ -342,6 +347,12 @@ struct env_listen_options {
     bool is_ipv6_only;
 };
 
+/* A check whether an IP address belongs to a DNS name. The caller owns it and sets on_done. */
+struct env_name_check {
+    void (*on_done)(struct env_name_check *c, bool is_match);
+    void *state; /* not NULL while the check runs */
+};
+
 struct env_net_ops {
     /* Listens on `addr`: "127.0.0.1:2379", "[::1]:2379", "localhost:0" or "unix:/path". The socket
      * is listening on return. on_accept must set `events` and `arg` of each new connection. On
@@ -353,6 +364,13 @@ struct env_net_ops {
      * on_drain on success and on_close on failure. If this returns an error, no events follow. */
     int (*connect)(struct env_net *n, const char *addr, uint64_t timeout_ms,
                    const struct env_conn_events *events, void *arg, struct env_conn **out);
+    /* Checks by forward and reverse lookup whether `ip` has one of `names`. Both are copied. "*.x"
+     * matches any reverse name under x. Unless this returns an error, on_done follows from the loop.
+     * May be NULL if there is no DNS. */
+    int (*name_check_start)(struct env_net *n, const char *ip, const struct strv *names,
+                            struct env_name_check *c);
+    /* Ends a running check without calling on_done. */
+    void (*name_check_cancel)(struct env_net *n, struct env_name_check *c);
 };
 
 /* ---- the complete environment ---- */

@@ -11,18 +11,19 @@
 #define NS_PER_MS INT64_C(1000000)
 
 struct os_async_log {
-    struct os_log_file *file; /* used only by the writer thread; NULL for stdout */
-    struct buf writing;       /* spare buffer, used only by the writer thread */
-    size_t queue_bytes_max;
-    void (*format_lost)(struct buf *out, uint64_t lines);
+    struct os_log_file *file;      /* used only by the writer thread; NULL for stdout */
+    struct buf writing;            /* spare buffer, used only by the writer thread */
+    struct os_async_log_options o; /* `path` is not valid */
     pthread_t thread;
     pthread_mutex_t mutex;        /* protects all fields below */
     pthread_cond_t wake;          /* wakes the writer thread */
-    pthread_cond_t state_changed; /* signals is_opened and is_done */
+    pthread_cond_t state_changed; /* signals is_opened, is_done and batches */
     struct buf queue;
     size_t tried_bytes; /* the part of `queue` that came from os_async_log_try_write */
     uint64_t lost;      /* lost lines that no marker line reports yet */
     uint64_t lost_total;
+    uint64_t batches; /* twice the number written, plus 1 while one is being written */
+    uint64_t sync_after_ns;
     int open_errno;
     bool is_check_requested;
     bool is_opened; /* the first open has been attempted */
@@ -78,14 +79,16 @@ static struct slice next_chunk(struct slice lines, size_t bytes_max)
 }
 
 /* Returns the number of lines that could not be written. */
-static uint64_t write_lines(struct os_log_file *file, struct slice lines)
+static uint64_t write_lines(const struct os_async_log *f, struct slice lines)
 {
+    struct os_log_file *file = f->file;
     uint64_t lost = 0;
     while (lines.len > 0) {
         /* Other writers may share a pipe, where only PIPE_BUF bytes are written atomically. */
         struct slice chunk = next_chunk(lines, file != NULL ? ASYNC_LOG_CHUNK_BYTES : PIPE_BUF);
-        size_t left =
-            file != NULL ? os_log_file_append(file, chunk) : os_log_write(OS_STDOUT, chunk);
+        size_t left = f->o.write != NULL ? f->o.write(f->o.arg, chunk)
+                      : file != NULL     ? os_log_file_append(file, chunk)
+                                         : os_log_write(OS_STDOUT, chunk);
         lost += count_lines(slice_skip(chunk, chunk.len - left));
         lines = slice_skip(lines, chunk.len);
     }
@@ -112,13 +115,14 @@ static void write_queue(struct os_async_log *f)
     f->queue = f->writing;
     f->tried_bytes = 0;
     f->is_check_requested = false;
+    f->batches++;
     pthread_mutex_unlock(&f->mutex);
     int open_errno = file_ensure_open(f);
-    uint64_t unwritten = write_lines(f->file, buf_slice(&batch)), recorded = 0;
+    uint64_t unwritten = write_lines(f, buf_slice(&batch)), recorded = 0;
     lost += unwritten;
     if (lost > 0) {
-        f->format_lost(&notice, lost);
-        recorded = write_lines(f->file, buf_slice(&notice)) == 0 ? lost : 0;
+        f->o.format_lost(f->o.arg, &notice, lost);
+        recorded = write_lines(f, buf_slice(&notice)) == 0 ? lost : 0;
         buf_deinit(&notice);
     }
     buf_clear(&batch);
@@ -127,6 +131,8 @@ static void write_queue(struct os_async_log *f)
     f->lost = f->lost + unwritten - recorded;
     f->lost_total += unwritten;
     f->open_errno = open_errno;
+    f->batches++;
+    pthread_cond_broadcast(&f->state_changed);
 }
 
 static void destroy(struct os_async_log *f)
@@ -152,7 +158,8 @@ static void *writer_main(void *arg)
             f->is_idle = true;
             pthread_cond_wait(&f->wake, &f->mutex);
             f->is_idle = false;
-        } else if (f->is_stopping || !wait_ms(f, &f->wake, ASYNC_LOG_BATCH_MS)) {
+        } else if (f->is_stopping || f->o.write != NULL ||
+                   !wait_ms(f, &f->wake, ASYNC_LOG_BATCH_MS)) {
             write_queue(f);
         }
     }
@@ -197,13 +204,14 @@ int os_async_log_open(const struct os_async_log_options *o, struct os_async_log 
     const struct os_log_rotation rotation = {
         .bytes_max = o->file_bytes_max, .files_max = o->files_max, .is_private = true};
     struct os_async_log *f = mem_zalloc(sizeof(*f));
-    f->file = strcmp(o->path, "-") == 0 ? NULL : os_log_file_open(o->path, &rotation);
-    f->queue_bytes_max = o->queue_bytes_max;
-    f->format_lost = o->format_lost;
+    f->file =
+        o->write != NULL || strcmp(o->path, "-") == 0 ? NULL : os_log_file_open(o->path, &rotation);
+    f->o = *o;
     pthread_mutex_init(&f->mutex, NULL);
     init_monotonic(&f->wake);
     init_monotonic(&f->state_changed);
-    int err = os_pthread_create(&f->thread, "cairn-audit", writer_main, f);
+    int err = os_pthread_create(&f->thread, o->write != NULL ? "cairn-output" : "cairn-audit",
+                                writer_main, f);
     if (err != 0) {
         buf_printf(error, "cannot create a thread for %s: ", o->path);
         os_append_errno(error);
@@ -237,7 +245,7 @@ static bool enqueue(struct os_async_log *f, struct slice line, bool is_try)
     bool must_wake = f->is_idle;
     size_t used = is_try ? f->tried_bytes : f->queue.len - f->tried_bytes;
     /* checked before appending, so an oversized line fits too */
-    bool fits = used < f->queue_bytes_max;
+    bool fits = used < f->o.queue_bytes_max;
     if (fits) {
         buf_append_slice(&f->queue, line);
         f->tried_bytes += is_try ? line.len : 0;
@@ -261,6 +269,18 @@ void os_async_log_write(struct os_async_log *f, struct slice line)
 bool os_async_log_try_write(struct os_async_log *f, struct slice line)
 {
     return enqueue(f, line, true);
+}
+
+void os_async_log_sync(struct os_async_log *f)
+{
+    pthread_mutex_lock(&f->mutex);
+    uint64_t batches = f->batches + f->batches % 2 + (f->queue.len > 0 ? 2 : 0);
+    while (f->batches < batches && os_mono_ns() >= f->sync_after_ns) {
+        if (!wait_ms(f, &f->state_changed, ASYNC_LOG_SYNC_MS)) {
+            f->sync_after_ns = os_mono_ns() + ASYNC_LOG_TIMEOUT_MS * NS_PER_MS;
+        }
+    }
+    pthread_mutex_unlock(&f->mutex);
 }
 
 void os_async_log_check(struct os_async_log *f)
@@ -289,7 +309,7 @@ void os_async_log_get_status(struct os_async_log *f, struct os_async_log_status 
     pthread_mutex_unlock(&f->mutex);
 }
 
-void os_async_log_close(struct os_async_log *f)
+bool os_async_log_close(struct os_async_log *f)
 {
     pthread_t thread = f->thread;
     pthread_mutex_lock(&f->mutex);
@@ -306,4 +326,5 @@ void os_async_log_close(struct os_async_log *f)
         pthread_join(thread, NULL);
         destroy(f);
     }
+    return !is_abandoned;
 }

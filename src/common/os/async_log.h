@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Non-blocking writer for a rotated log file, used for the audit log.
+ * Non-blocking writer for the audit log, and for each output of a server's log.
  *
  * A slow, full or missing disk must never delay a request or stop the program, but readers must
  * learn that lines are missing. Lines are queued in bounded memory, and a dedicated thread writes
@@ -23,6 +23,7 @@
 enum {
     ASYNC_LOG_TIMEOUT_MS = 1000,
     ASYNC_LOG_BATCH_MS = 20, /* lines are collected for this long before a write */
+    ASYNC_LOG_SYNC_MS = 5,
     ASYNC_LOG_CHUNK_BYTES = 64 << 10,
 };
 
@@ -33,7 +34,11 @@ struct os_async_log_options {
     uint32_t files_max; /* number of rotated files to keep */
     size_t queue_bytes_max;
     /* Appends the marker line, including its newline, that reports `lines` lost lines. */
-    void (*format_lost)(struct buf *out, uint64_t lines);
+    void (*format_lost)(void *arg, struct buf *out, uint64_t lines);
+    /* If set, replaces the file, and `path` only names it. Lines are then written without delay.
+     * Returns the number of trailing bytes that were not written. */
+    size_t (*write)(void *arg, struct slice lines);
+    void *arg;
 };
 
 struct os_async_log;
@@ -52,6 +57,9 @@ void os_async_log_write(struct os_async_log *f, struct slice line);
  * never displace other lines. Returns false if the line does not fit; the caller then writes a
  * short form. That counts in lost_lines, but not in the file's marker line. Never blocks. */
 MUST_USE bool os_async_log_try_write(struct os_async_log *f, struct slice line);
+/* Waits up to ASYNC_LOG_SYNC_MS until the queued lines are written, so that a crash cannot lose
+ * them. After a wait in vain, it does not wait for ASYNC_LOG_TIMEOUT_MS. */
+void os_async_log_sync(struct os_async_log *f);
 /* Makes the thread reopen the path if necessary and record lost lines, even if nothing is queued.
  * Never blocks. */
 void os_async_log_check(struct os_async_log *f);
@@ -66,7 +74,7 @@ struct os_async_log_status {
 void os_async_log_get_status(struct os_async_log *f, struct os_async_log_status *out);
 
 /* Writes the queued lines and frees `f`. If the thread has not finished after ASYNC_LOG_TIMEOUT_MS,
- * it is abandoned. */
-void os_async_log_close(struct os_async_log *f);
+ * it is abandoned, may still use `arg`, and false is returned. */
+bool os_async_log_close(struct os_async_log *f);
 
 #endif

@@ -24,6 +24,7 @@
 #include <limits.h>
 #include <netinet/in.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "base/limits.h"
@@ -87,8 +88,7 @@ void os_conn_fail(struct os_conn *c, int err)
     list_remove(&c->postponed_node);
     exec_of(c)->ops->timer_stop(exec_of(c), &c->timer);
     if (c->connect != NULL) {
-        os_connect_abandon(c->connect);
-        c->connect = NULL;
+        os_connect_free(c->connect);
     }
     if (c->has_poll && !uv_is_closing((uv_handle_t *)&c->poll)) {
         uv_close((uv_handle_t *)&c->poll, on_poll_closed);
@@ -145,7 +145,7 @@ static void poll_update(struct os_conn *c)
     c->poll_events = want;
     int rc = want == 0 ? uv_poll_stop(&c->poll) : uv_poll_start(&c->poll, want, on_poll);
     if (rc != 0) {
-        os_conn_fail(c, os_fail_uv(rc));
+        os_conn_fail(c, os_fail_with(-rc));
     }
 }
 
@@ -169,7 +169,7 @@ static void linger_begin(struct os_conn *c)
 static void on_deadline(struct env_timer *t)
 {
     struct os_conn *c = container_of(t, struct os_conn, timer);
-    os_conn_fail(c, c->state == CONN_CONNECTING ? ERR_TIMED_OUT : 0);
+    os_conn_fail(c, c->state == CONN_CONNECTING ? c->base.timeout_err : 0);
 }
 
 static void conn_close(struct env_conn *base, uint64_t flush_ms)
@@ -400,6 +400,16 @@ static size_t conn_queued(struct env_conn *base)
     return os_send_queue_waiting(conn_of(base));
 }
 
+static size_t conn_undelivered(struct env_conn *base)
+{
+    const struct os_conn *c = conn_of(base);
+    int in_kernel = 0;
+    if (c->fd >= 0) {
+        (void)ioctl(c->fd, TIOCOUTQ, &in_kernel);
+    }
+    return os_send_queue_unsent(c) + (size_t)in_kernel;
+}
+
 static const char *conn_peer_name(struct env_conn *base)
 {
     return conn_of(base)->peer;
@@ -409,6 +419,7 @@ static const struct env_conn_ops conn_ops = {
     .write = conn_write,
     .write_zero_copy = conn_write_zero_copy,
     .queued = conn_queued,
+    .undelivered = conn_undelivered,
     .read_pause = conn_read_pause,
     .read_resume = conn_read_resume,
     .half_close = conn_half_close,
@@ -420,12 +431,14 @@ static const struct env_conn_ops conn_ops = {
 
 void os_net_init(struct os_env *env)
 {
-    static const struct env_net_ops net_ops = {os_net_listen, os_net_connect};
+    static const struct env_net_ops net_ops = {os_net_listen, os_net_connect, os_name_check_start,
+                                               os_name_check_cancel};
     struct os_net *net = &env->net;
     net->base.ops = &net_ops;
     list_init(&net->conns);
     list_init(&net->listeners);
     list_init(&net->postponed);
+    list_init(&net->names);
     net->postponed_timer.fire = on_postponed_timer;
     net->read_buffer = mem_alloc(OS_READ_BUFFER_BYTES);
 }
@@ -448,6 +461,7 @@ void os_net_close_all(struct os_env *env)
 void os_net_deinit(struct os_env *env)
 {
     ensure(list_is_empty(&env->net.conns) && list_is_empty(&env->net.listeners));
+    os_names_deinit(&env->net);
     mem_free(env->net.read_buffer);
 }
 
@@ -472,7 +486,7 @@ int os_conn_adopt(struct os_conn *c, int fd)
     if (!c->has_poll) {
         int rc = uv_poll_init_socket(&os_env_of_net(&c->net->base)->loop, &c->poll, fd);
         if (rc != 0) {
-            return os_fail_uv(rc);
+            return os_fail_with(-rc);
         }
         c->has_poll = true;
     }

@@ -1,79 +1,85 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Outgoing connections: resolves an address and tries each result in order.
+ * The dialer of all outgoing connections: looks the name up (lookup.c), and races its addresses as
+ * in RFC 8305 (Happy Eyeballs).
  *
- * The connection's timer bounds the whole process. A connection that is closed meanwhile abandons
- * its os_connect, which lives until libuv has completed the pending request.
+ * The address that worked last comes first, and then the two families alternate. The next attempt
+ * starts after ATTEMPT_DELAY_MS, or as soon as one fails. The first connection wins. The
+ * connection's timer bounds the whole process.
  */
-#include <arpa/inet.h>
 #include <errno.h>
-#include <netdb.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "os/net_internal.h"
 
-struct os_connect {
-    uv_getaddrinfo_t req;
-    bool is_resolving;
-    struct os_conn *conn; /* NULL once abandoned */
-    struct os_net *net;
-    struct addrinfo *list;
-    struct addrinfo *next;
-    /* The current attempt. Its poll handle is not passed on to the connection. */
-    uv_poll_t poll;
-    bool has_poll;
+enum { ATTEMPT_DELAY_MS = 250 };
+
+/* One socket that is connecting. It is freed when libuv has closed the handle. */
+struct attempt {
+    uv_poll_t poll; /* first field, so that the handle leads to this struct */
+    struct list_node node;
+    struct os_connect *connect;
     int fd;
-    int err; /* result of the last attempt */
+    const char *ip; /* or the path of a Unix socket; borrowed from `connect` */
     struct sockaddr_storage sa;
     socklen_t sa_len;
-    bool is_unix;
-    bool is_connected;
 };
 
-static void connect_free(struct os_connect *k)
+struct os_connect {
+    struct os_conn *conn;
+    struct os_addr addr;
+    struct os_query query;
+    struct strv ips;
+    size_t next;            /* index in `ips` */
+    struct env_timer timer; /* starts the next attempt */
+    struct list attempts;
+    int err; /* the most informative failure so far */
+};
+
+static struct env_exec *exec_of(const struct os_connect *k)
 {
-    if (k->fd >= 0) {
-        (void)close(k->fd);
+    return os_net_env(k->conn->net)->exec;
+}
+
+static void on_attempt_closed(uv_handle_t *handle)
+{
+    mem_free(handle);
+}
+
+/* Returns the socket, which libuv no longer watches. */
+static int attempt_end(struct attempt *a)
+{
+    list_remove(&a->node);
+    uv_close((uv_handle_t *)&a->poll, on_attempt_closed);
+    return a->fd;
+}
+
+void os_connect_free(struct os_connect *k)
+{
+    LIST_FOREACH (&k->attempts, node) {
+        (void)close(attempt_end(LIST_ENTRY(node, struct attempt, node)));
     }
-    uv_freeaddrinfo(k->list);
+    exec_of(k)->ops->timer_stop(exec_of(k), &k->timer);
+    os_query_end(&k->query);
+    strv_deinit(&k->ips);
+    k->conn->connect = NULL;
     mem_free(k);
 }
 
-static void on_abandoned_closed(uv_handle_t *handle)
-{
-    connect_free(container_of((uv_poll_t *)(void *)handle, struct os_connect, poll));
-}
-
-void os_connect_abandon(struct os_connect *k)
-{
-    k->conn = NULL;
-    if (k->is_resolving) {
-        (void)uv_cancel((uv_req_t *)&k->req); /* on_resolved frees it */
-    } else if (k->has_poll) {
-        if (!uv_is_closing((uv_handle_t *)&k->poll)) {
-            uv_close((uv_handle_t *)&k->poll, on_abandoned_closed);
-        } /* otherwise on_attempt_closed sees conn == NULL and frees it */
-    } else {
-        connect_free(k);
-    }
-}
-
-static void try_next(struct os_connect *k);
-
 /* Hands the socket to the connection, which then sends any data written meanwhile. */
-static void connected(struct os_connect *k)
+static void connected(struct attempt *a)
 {
+    struct os_connect *k = a->connect;
     struct os_conn *c = k->conn;
-    struct env_exec *exec = os_net_env(k->net)->exec;
-    int fd = k->fd;
-    k->fd = -1;
-    c->connect = NULL;
-    os_addr_format(&k->sa, k->sa_len, c->peer);
-    bool is_unix = k->is_unix;
-    connect_free(k);
-    exec->ops->timer_stop(exec, &c->timer);
-    os_socket_tune(fd, is_unix ? AF_UNIX : AF_INET);
+    if (k->query.name != NULL) {
+        snprintf(k->query.name->preferred, sizeof(k->query.name->preferred), "%s", a->ip);
+    }
+    os_addr_format(&a->sa, a->sa_len, c->peer);
+    os_socket_tune(a->fd, a->sa.ss_family);
+    exec_of(k)->ops->timer_stop(exec_of(k), &c->timer);
+    int fd = attempt_end(a);
+    os_connect_free(k);
     int err = os_conn_adopt(c, fd);
     if (err != 0) {
         os_conn_fail(c, err);
@@ -85,155 +91,117 @@ static void connected(struct os_connect *k)
     os_conn_start(c);
 }
 
-static void on_attempt_closed(uv_handle_t *handle)
+/* A refusal says most, because it shows that the host is reachable. */
+static void record_failure(struct os_connect *k, int err)
 {
-    struct os_connect *k = container_of((uv_poll_t *)(void *)handle, struct os_connect, poll);
-    k->has_poll = false;
-    if (k->conn == NULL) {
-        connect_free(k);
-    } else if (k->is_connected) {
-        connected(k);
-    } else {
-        if (k->fd >= 0) {
-            (void)close(k->fd);
-            k->fd = -1;
-        }
-        try_next(k);
-    }
+    k->err = k->err == ERR_REFUSED ? k->err : err;
+    k->conn->base.timeout_err = k->err == ERR_REFUSED ? k->err : ERR_CONNECT_TIMED_OUT;
 }
+
+static void try_next(struct env_timer *timer);
 
 static void on_attempt_ready(uv_poll_t *poll, int status, int events)
 {
-    struct os_connect *k = container_of(poll, struct os_connect, poll);
-    (void)status;
-    (void)events;
+    struct attempt *a = container_of(poll, struct attempt, poll);
+    struct os_connect *k = a->connect;
     int errnum = 0;
     socklen_t len = sizeof(errnum);
-    if (getsockopt(k->fd, SOL_SOCKET, SO_ERROR, &errnum, &len) != 0) {
+    (void)status, (void)events;
+    os_loop_monitor_begin(os_env_of_net(&k->conn->net->base));
+    if (getsockopt(a->fd, SOL_SOCKET, SO_ERROR, &errnum, &len) != 0) {
         errnum = errno;
     }
-    k->is_connected = errnum == 0;
-    k->err = errnum == 0 ? 0 : os_fail_with(errnum);
-    uv_close((uv_handle_t *)&k->poll, on_attempt_closed);
+    if (errnum == 0) {
+        connected(a);
+        return;
+    }
+    (void)close(attempt_end(a));
+    record_failure(k, os_fail_with(errnum));
+    try_next(&k->timer);
 }
 
 int os_env_source_set(struct env *env, const char *ip)
 {
-    struct sockaddr_storage *sa = &os_env_of_net(env->net)->net.source;
-    struct sockaddr_in v4 = {.sin_family = AF_INET};
-    struct sockaddr_in6 v6 = {.sin6_family = AF_INET6};
-    if (inet_pton(AF_INET, ip, &v4.sin_addr) == 1) {
-        memcpy(sa, &v4, sizeof(v4));
-    } else if (inet_pton(AF_INET6, ip, &v6.sin6_addr) == 1) {
-        memcpy(sa, &v6, sizeof(v6));
-    } else {
-        return ERR_INVALID;
-    }
-    return 0;
+    struct os_net *net = &os_env_of_net(env->net)->net;
+    return os_ip_parse(ip, NULL, &net->source, &net->source_len);
 }
 
-static bool source_bind(const struct os_connect *k)
+/* EAGAIN from the full backlog of a Unix socket is an error too. The caller retries. */
+static int socket_connect(struct os_net *net, struct attempt *a)
 {
-    const struct sockaddr_storage *source = &k->net->source;
-    const void *sa = source;
-    socklen_t len =
-        source->ss_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);
-    return source->ss_family != k->sa.ss_family || bind(k->fd, sa, len) == 0;
+    const void *source = &net->source, *sa = &a->sa;
+    a->fd = socket(a->sa.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (a->fd < 0 ||
+        (net->source.ss_family == a->sa.ss_family && bind(a->fd, source, net->source_len) != 0) ||
+        (connect(a->fd, sa, a->sa_len) != 0 && errno != EINPROGRESS && errno != EINTR)) {
+        return os_fail();
+    }
+    int rc = uv_poll_init_socket(&os_env_of_net(&net->base)->loop, &a->poll, a->fd);
+    return rc == 0 ? 0 : os_fail_with(-rc);
 }
 
-/* Returns 0 if the attempt is in progress. */
-static int attempt_start(struct os_connect *k)
+static int attempt_start(struct os_connect *k, const char *ip)
 {
-    k->fd = socket(k->sa.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-    if (k->fd < 0) {
-        return os_fail();
+    struct attempt *a = mem_alloc(sizeof(*a));
+    *a = (struct attempt){.connect = k, .fd = -1, .ip = ip};
+    int err = k->addr.is_unix ? os_addr_unix(ip, &a->sa, &a->sa_len)
+                              : os_ip_parse(ip, k->addr.port, &a->sa, &a->sa_len);
+    err = err == 0 ? socket_connect(k->conn->net, a) : err;
+    if (err != 0) {
+        if (a->fd >= 0) {
+            (void)close(a->fd);
+        }
+        mem_free(a);
+        return err;
     }
-    if (!source_bind(k)) {
-        return os_fail();
-    }
-    const void *sa = &k->sa;
-    if (connect(k->fd, sa, k->sa_len) != 0 && errno != EINPROGRESS && errno != EINTR) {
-        /* includes EAGAIN from a full Unix socket backlog; the caller retries */
-        return os_fail();
-    }
-    int rc = uv_poll_init_socket(&os_env_of_net(&k->net->base)->loop, &k->poll, k->fd);
-    if (rc != 0) {
-        return os_fail_uv(rc);
-    }
-    k->has_poll = true;
+    list_push_back(&k->attempts, &a->node);
     /* Fires immediately if the connect has already completed. */
-    rc = uv_poll_start(&k->poll, UV_WRITABLE, on_attempt_ready);
-    ensure(rc == 0);
+    ensure(uv_poll_start(&a->poll, UV_WRITABLE, on_attempt_ready) == 0);
     return 0;
 }
 
-static bool next_address(struct os_connect *k)
+static void try_next(struct env_timer *timer)
 {
-    if (k->is_unix) {
-        return k->err == 0; /* a Unix socket has only one address */
-    }
-    const struct addrinfo *ai = k->next;
-    if (ai == NULL) {
-        return false;
-    }
-    k->next = ai->ai_next;
-    memcpy(&k->sa, ai->ai_addr, ai->ai_addrlen);
-    k->sa_len = ai->ai_addrlen;
-    return true;
-}
-
-static void try_next(struct os_connect *k)
-{
-    while (next_address(k)) {
-        k->err = attempt_start(k);
-        if (k->err == 0) {
+    struct os_connect *k = container_of(timer, struct os_connect, timer);
+    while (k->next < k->ips.count) {
+        int err = attempt_start(k, k->ips.items[k->next++]);
+        if (err == 0) {
+            exec_of(k)->ops->timer_start(exec_of(k), timer, ATTEMPT_DELAY_MS);
             return;
         }
-        if (k->fd >= 0) {
-            (void)close(k->fd);
-            k->fd = -1;
+        record_failure(k, err);
+    }
+    if (list_is_empty(&k->attempts)) {
+        os_conn_fail(k->conn, k->err);
+    }
+}
+
+void os_ips_order(const struct strv *ips, const char *preferred, struct strv *out)
+{
+    strv_add(out, slice_cstr(strv_contains(ips, preferred) ? preferred : ips->items[0]));
+    size_t next[2] = {0, 0}; /* by family */
+    for (bool is_v6 = !os_ip_is_v6(out->items[0]); next[0] < ips->count || next[1] < ips->count;
+         is_v6 = !is_v6) {
+        for (size_t count = out->count; next[is_v6] < ips->count && out->count == count;) {
+            const char *ip = ips->items[next[is_v6]++];
+            if (os_ip_is_v6(ip) == is_v6 && !strv_contains(out, ip)) {
+                strv_add(out, slice_cstr(ip));
+            }
         }
     }
-    os_conn_fail(k->conn, k->err != 0 ? k->err : ERR_NOT_FOUND);
 }
 
-static void on_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *list)
+/* The query stays open, because it keeps the name for which `connected` records the winner. */
+static void on_answer(struct env_timer *timer)
 {
-    struct os_connect *k = container_of(req, struct os_connect, req);
-    k->is_resolving = false;
-    k->list = k->next = list;
-    if (k->conn == NULL) {
-        connect_free(k);
-    } else if (status != 0) {
-        os_conn_fail(k->conn, os_fail_uv(status));
-    } else {
-        try_next(k);
-    }
-}
-
-/* Numeric addresses are parsed directly, without the resolver thread. */
-static int resolve_start(struct os_connect *k, const struct os_addr *addr)
-{
-    struct addrinfo hints = {.ai_socktype = SOCK_STREAM,
-                             .ai_flags = AI_NUMERICHOST | AI_NUMERICSERV};
-    const char *host = addr->host[0] == 0 ? "127.0.0.1" : addr->host;
-    if (getaddrinfo(host, addr->port, &hints, &k->list) == 0) {
-        k->next = k->list;
-        return 0;
-    }
-    k->list = NULL;
-    hints.ai_flags = AI_NUMERICSERV;
-    int rc = uv_getaddrinfo(&os_env_of_net(&k->net->base)->loop, &k->req, on_resolved, host,
-                            addr->port, &hints);
-    k->is_resolving = rc == 0;
-    return rc == 0 ? 0 : os_fail_uv(rc);
-}
-
-static void start_deferred(void *arg)
-{
-    struct os_conn *c = arg;
-    if (c->state == CONN_CONNECTING && c->connect != NULL && !c->connect->is_resolving) {
-        try_next(c->connect);
+    struct os_connect *k = container_of(timer, struct os_connect, query.timer);
+    const struct os_name *name = k->query.name;
+    if (name->answer.count == 0) {
+        os_conn_fail(k->conn, name->err);
+    } else if (k->ips.count == 0) {
+        k->conn->base.timeout_err = ERR_CONNECT_TIMED_OUT;
+        os_ips_order(&name->answer, name->preferred, &k->ips);
+        try_next(&k->timer);
     }
 }
 
@@ -241,33 +209,34 @@ int os_net_connect(struct env_net *n, const char *addr, uint64_t timeout_ms,
                    const struct env_conn_events *events, void *arg, struct env_conn **out)
 {
     struct os_net *net = container_of(n, struct os_net, base);
-    struct env *env = os_net_env(net);
     struct os_addr a;
-    os_assert_owner(os_env_of(env));
+    struct sockaddr_storage sa;
+    socklen_t sa_len;
+    os_assert_owner(os_env_of_net(n));
     int err = os_addr_parse(addr, &a);
+    err = err == 0 && a.is_unix ? os_addr_unix(a.host, &sa, &sa_len) : err;
     if (err != 0) {
-        return err;
-    }
-    struct os_connect *k = mem_zalloc(sizeof(*k));
-    k->fd = -1;
-    k->net = net;
-    k->is_unix = a.is_unix;
-    err = a.is_unix ? os_addr_unix(a.host, &k->sa, &k->sa_len) : resolve_start(k, &a);
-    if (err != 0) {
-        connect_free(k);
         return err;
     }
     struct os_conn *c = os_conn_create(net);
+    struct os_connect *k = c->connect = mem_alloc(sizeof(*k));
+    *k = (struct os_connect){
+        .conn = c, .addr = a, .query.timer.fire = on_answer, .timer.fire = try_next};
+    list_init(&k->attempts);
     c->base.events = events;
     c->base.arg = arg;
-    c->connect = k;
-    k->conn = c;
-    /* replaced by the real address once connected */
-    snprintf(c->peer, sizeof(c->peer), "%.120s", addr);
-    env->exec->ops->timer_start(env->exec, &c->timer, timeout_ms);
-    if (!k->is_resolving) {
-        env->exec->ops->defer(env->exec, start_deferred, c);
-    }
+    snprintf(c->peer, sizeof(c->peer), "%.120s", addr); /* until it is connected */
+    exec_of(k)->ops->timer_start(exec_of(k), &c->timer, timeout_ms);
     *out = &c->base;
+    const char *host = a.host[0] == 0 ? "127.0.0.1" : a.host;
+    if (a.is_unix || os_ip_parse(host, NULL, &sa, &sa_len) == 0) {
+        c->base.timeout_err = ERR_CONNECT_TIMED_OUT;
+        strv_add(&k->ips, slice_cstr(host));
+        try_next(&k->timer);
+    } else if (os_query_start(&k->query, net, host, false) == 0) {
+        c->base.timeout_err = ERR_LOOKUP_TIMED_OUT;
+    } else {
+        os_conn_fail(c, ERR_LOOKUP);
+    }
     return 0;
 }

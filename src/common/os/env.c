@@ -103,7 +103,7 @@ int os_env_create(const struct os_options *opts, struct env **out)
     int rc = uv_loop_init(&e->loop);
     if (rc != 0) {
         mem_free(e);
-        return os_fail_uv(rc);
+        return os_fail_with(-rc);
     }
     if (!opts->keeps_sigpipe) {
         (void)signal(SIGPIPE, SIG_IGN);
@@ -115,7 +115,7 @@ int os_env_create(const struct os_options *opts, struct env **out)
     os_loop_monitor_init(e);
     (void)uv_timer_init(&e->loop, &e->run_timer);
     rc = uv_async_init(&e->loop, &e->stop_async, on_stop_async);
-    int err = rc != 0 ? os_fail_uv(rc) : os_exec_init(e, opts);
+    int err = rc != 0 ? os_fail_with(-rc) : os_exec_init(e, opts);
     if (err != 0) {
         os_env_destroy(&e->base);
         return err;
@@ -245,7 +245,7 @@ int os_signal_watch(struct env *env, int signo, void (*cb)(void *arg, int signo)
         rc = uv_signal_start(&s->handle, on_signal, signo);
     }
     if (rc != 0) {
-        return os_fail_uv(rc);
+        return os_fail_with(-rc);
     }
     s->signo = signo;
     return 0;

@@ -11,7 +11,8 @@
 
 enum {
     TEXT_BYTES = 128,
-    ERRNO_NO_HOST = -1, /* a DNS failure, which has no errno value */
+    ERRNO_NO_HOST = -1, /* DNS failures, which have no errno value */
+    ERRNO_LOOKUP = -2,
 };
 
 /* Thread-local like errno, because several threads use the disk. */
@@ -85,28 +86,21 @@ int os_fail(void)
     return os_fail_with(errno);
 }
 
-int os_fail_uv(int status)
+int os_fail_lookup(int status)
 {
-    switch (status) {
-    case UV_EAI_NONAME:
-    case UV_EAI_NODATA:
-    case UV_EAI_FAIL:
-    case UV_EAI_AGAIN:
-    case UV_EAI_SERVICE:
-    case UV_EAI_ADDRFAMILY:
-    case UV_EAI_FAMILY: last_errno = ERRNO_NO_HOST; return ERR_NOT_FOUND;
-    case UV_EAI_MEMORY: return os_fail_with(ENOMEM);
-    default: break;
+    if (status == EAI_SYSTEM) {
+        return os_fail();
     }
-    /* On Linux, libuv's other codes are negated errno values. */
-    return os_fail_with(status <= UV_EAI_ADDRFAMILY ? EIO : -status);
+    bool is_denied = status == EAI_NONAME || status == EAI_NODATA || status == EAI_ADDRFAMILY;
+    last_errno = is_denied ? ERRNO_NO_HOST : ERRNO_LOOKUP;
+    return is_denied ? ERR_NO_HOST : ERR_LOOKUP;
 }
 
 void os_append_strerror(struct buf *error)
 {
     char text[TEXT_BYTES];
-    if (last_errno == ERRNO_NO_HOST) {
-        buf_append_cstr(error, "No such host"); /* Go's text, which etcd shows to users */
+    if (last_errno < 0) { /* Go's texts, which etcd shows to users */
+        buf_append_cstr(error, last_errno == ERRNO_NO_HOST ? "No such host" : "Server misbehaving");
     } else if (last_errno != 0) {
         buf_append_cstr(error, strerror_r(last_errno, text, sizeof(text)));
     }

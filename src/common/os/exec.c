@@ -213,7 +213,7 @@ int os_exec_init(struct os_env *env, const struct os_options *opts)
     int rc = uv_poll_init(&env->loop, &x->done_poll, x->done_fd);
     rc = rc != 0 ? rc : uv_poll_start(&x->done_poll, UV_READABLE, on_done);
     if (rc != 0) {
-        return os_fail_uv(rc);
+        return os_fail_with(-rc);
     }
     /* These cannot fail, according to libuv's documentation. */
     (void)uv_timer_init(&env->loop, &x->timer);

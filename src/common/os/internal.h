@@ -25,8 +25,8 @@ enum { OS_SIGNALS_MAX = 8 };
 COLD int os_fail(void);
 /* Like os_fail, for the given errno value. */
 int os_fail_with(int errnum);
-/* Like os_fail, for a negative libuv status, including its getaddrinfo codes. */
-int os_fail_uv(int status);
+/* Like os_fail, for the status of getaddrinfo. */
+int os_fail_lookup(int status);
 /* Returns the recorded errno value: 0 if there is none, negative for a DNS failure. */
 int os_last_errno(void);
 /* Like os_append_errno, but keeps libc's capital first letter. */
@@ -132,6 +132,8 @@ MUST_USE int os_workers_start(struct os_env *env, unsigned work_threads);
 /* Drains the queues and joins the threads. Returns false if the backup thread hung and was
  * abandoned. */
 bool os_workers_stop(struct os_env *env);
+/* Makes the loop call the job's `done`. Thread: any. */
+void os_job_complete(struct os_env *env, struct env_job *job);
 /* Appends a job to the queue and wakes one of its threads. */
 void os_worker_submit(struct os_job_queue *queue, struct env_job *job);
 
@@ -178,6 +180,8 @@ struct os_net {
     uint8_t *read_buffer; /* OS_READ_BUFFER_BYTES */
     /* local address of outgoing connections; AF_UNSPEC lets the kernel choose */
     struct sockaddr_storage source;
+    socklen_t source_len;
+    struct list names;      /* of struct os_name */
     size_t offloaded_bytes; /* bytes handed to the send thread (send_queue.c) */
     bool is_closing;        /* shutting down: callbacks are suppressed */
 };
@@ -187,7 +191,7 @@ void os_net_init(struct os_env *env);
 /* Closes all connections and listeners without callbacks. The loop must then run until their
  * handles are closed. */
 void os_net_close_all(struct os_env *env);
-/* Frees the read buffer. Everything must be closed. */
+/* Frees the read buffer and the names. Everything must be closed. */
 void os_net_deinit(struct os_env *env);
 
 /* ---- env.c ---- */

@@ -224,7 +224,7 @@ static int listen_inet(const struct os_addr *a, const struct env_listen_options 
     struct addrinfo *list = NULL;
     int rc = getaddrinfo(a->host, a->port, &hints, &list);
     if (rc != 0) {
-        return rc == EAI_SYSTEM ? os_fail() : os_fail_uv(UV_EAI_NONAME);
+        return os_fail_lookup(rc);
     }
     const struct addrinfo *ai = os_addr_preferred(list);
     int err = socket_listen(ai->ai_addr, ai->ai_addrlen, true, opts, out_fd);
@@ -300,7 +300,7 @@ int os_net_listen(struct env_net *n, const char *addr, const struct env_listen_o
     int rc = uv_poll_init_socket(&env->loop, &l->poll, fd);
     if (rc != 0) {
         listener_free(l);
-        return os_fail_uv(rc);
+        return os_fail_with(-rc);
     }
     rc = uv_poll_start(&l->poll, UV_READABLE, on_readable);
     ensure(rc == 0);

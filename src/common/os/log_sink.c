@@ -13,12 +13,16 @@
 #include <unistd.h>
 
 #include "base/err.h"
+#include "os/async_log.h"
 #include "os/internal.h"
 #include "os/log_file.h"
 
 enum { LOG_FILE_MODE = 0666 /* reduced by the umask, as in etcd */, TIME_TEXT_BYTES = 48 };
+enum { QUEUE_BYTES_MAX = 1 << 20 }; /* per output */
 
 struct os_log_output {
+    enum os_log_format format;
+    struct os_async_log *writer; /* NULL: the logging thread writes */
     int fd;
     bool is_owned;
     bool is_journal;          /* journald reads a priority prefix on each line (sd-daemon(3)) */
@@ -229,24 +233,56 @@ static bool is_shown_on_terminal(const struct log_line *line)
     return line->logger == NULL || line->level >= LOG_WARN;
 }
 
+static void format_now(struct buf *out, enum os_log_format format, const struct log_line *line)
+{
+    struct timespec now;
+    ensure(clock_gettime(CLOCK_REALTIME, &now) == 0);
+    os_log_format_line(out, format, line, (int64_t)now.tv_sec * 1000000000 + now.tv_nsec);
+}
+
+static size_t output_write(void *arg, struct slice lines)
+{
+    const struct os_log_output *o = arg;
+    if (o->file == NULL) {
+        return os_log_write(o->fd, lines);
+    }
+    os_log_file_write(o->file, lines);
+    return 0;
+}
+
+static void format_lost(void *arg, struct buf *out, uint64_t lines)
+{
+    const struct os_log_output *o = arg;
+    const struct log_line line = {
+        .level = LOG_WARN,
+        .file = "os/log_sink.c",
+        .line = __LINE__,
+        .msg = "log lines were dropped, because this output was blocked or failed",
+        .fields = (const struct log_field[]){LOG_U64("lines", lines)},
+        .count = 1};
+    if (o->is_journal) {
+        append_priority(out, line.level);
+    }
+    format_now(out, o->format, &line);
+}
+
 static void on_line(void *arg, const struct log_line *line)
 {
-    const struct os_log_sink *s = arg;
-    struct timespec now;
+    struct os_log_sink *s = arg;
     struct buf text = BUF_INIT;
     if (s->format >= OS_LOG_PLAIN && !is_shown_on_terminal(line)) {
         return;
     }
-    ensure(clock_gettime(CLOCK_REALTIME, &now) == 0);
     append_priority(&text, line->level);
-    os_log_format_line(&text, s->format, line, (int64_t)now.tv_sec * 1000000000 + now.tv_nsec);
+    format_now(&text, s->format, line);
     for (size_t i = 0; i < s->count; i++) {
-        const struct os_log_output *o = &s->outputs[i];
+        struct os_log_output *o = &s->outputs[i];
         struct slice out = slice_skip(buf_slice(&text), o->is_journal ? 0 : PRIORITY_LEN);
-        if (o->file != NULL) {
-            os_log_file_write(o->file, out);
+        if (o->writer != NULL) {
+            os_async_log_write(o->writer, out);
+            os_async_log_sync(o->writer);
         } else {
-            (void)os_log_write(o->fd, out);
+            (void)output_write(o, out);
         }
     }
     buf_deinit(&text);
@@ -280,7 +316,7 @@ void os_log_sink_create(enum os_log_format format, struct os_log_sink **out)
 
 int os_log_sink_add(struct os_log_sink *s, const char *output)
 {
-    struct os_log_output o = {.fd = -1};
+    struct os_log_output o = {.format = s->format, .fd = -1};
     if (s->count == OS_LOG_OUTPUTS_MAX) {
         return ERR_LIMIT;
     }
@@ -309,6 +345,21 @@ void os_log_sink_rotate(struct os_log_sink *s, const struct os_log_rotation *rot
     s->rotation = *rotation;
 }
 
+void os_log_sink_start_writers(struct os_log_sink *s)
+{
+    struct buf error = BUF_INIT;
+    for (size_t i = 0; i < s->count; i++) {
+        const struct os_async_log_options o = {.path = "the log",
+                                               .queue_bytes_max = QUEUE_BYTES_MAX,
+                                               .format_lost = format_lost,
+                                               .write = output_write,
+                                               .arg = &s->outputs[i]};
+        /* Without a thread, the output still works. */
+        (void)!os_async_log_open(&o, &s->outputs[i].writer, &error);
+    }
+    buf_deinit(&error);
+}
+
 void os_log_sink_install(struct os_log_sink *s, enum log_level min)
 {
     tzset(); /* localtime_r is not required to load the time zone itself */
@@ -325,14 +376,19 @@ void os_log_sink_destroy(struct os_log_sink *s)
     if (s->is_installed) {
         log_sink_set(NULL, NULL);
     }
+    bool is_in_use = false;
     for (size_t i = 0; i < s->count; i++) {
-        if (s->outputs[i].file != NULL) {
+        if (s->outputs[i].writer != NULL && !os_async_log_close(s->outputs[i].writer)) {
+            is_in_use = true;
+        } else if (s->outputs[i].file != NULL) {
             os_log_file_close(s->outputs[i].file);
         } else if (s->outputs[i].is_owned) {
             (void)close(s->outputs[i].fd);
         }
     }
-    mem_free(s);
+    if (!is_in_use) {
+        mem_free(s);
+    }
 }
 
 int os_log_level_parse(const char *name, enum log_level *out)

@@ -12,8 +12,9 @@
  * logger, caller, msg, the line's own fields, and stacktrace from level error upward. Line length
  * is not limited.
  *
- * A write error never stops the member, but a full pipe or a slow disk blocks the logging thread. A
- * line that cannot be written is dropped, or goes to stderr if the output is a rotated file.
+ * A write error never stops the program. A line that cannot be written is dropped, or goes to
+ * stderr if the output is a rotated file. A full pipe or a slow disk blocks the logging thread,
+ * unless os_log_sink_start_writers was called.
  *
  * Thread: set up the sink before starting threads. Any thread may then log.
  */
@@ -59,6 +60,9 @@ MUST_USE int os_log_sink_add(struct os_log_sink *s, const char *output);
 /* Enables rotation for the paths that are added afterward. Requires bytes_max > 0. Adding such a
  * path cannot fail to open: the file and any missing directories are created at the first line. */
 void os_log_sink_rotate(struct os_log_sink *s, const struct os_log_rotation *rotation);
+/* For servers: gives each output a thread (async_log.h), so that a blocked output delays nothing.
+ * It then keeps 1 MiB of lines, and drops and counts the others. Call it after adding the outputs. */
+void os_log_sink_start_writers(struct os_log_sink *s);
 /* Makes `s` the sink of base/log.h, with `min` as the minimum level. */
 void os_log_sink_install(struct os_log_sink *s, enum log_level min);
 /* Uninstalls the sink, closes its files and frees it. Accepts NULL. */

@@ -119,12 +119,64 @@ MUST_USE int os_conn_accept(struct os_net *net, int fd, const struct sockaddr_st
                             socklen_t len, void (*on_accept)(void *arg, struct env_conn *conn),
                             void *arg);
 
+/* ---- lookup.c ---- */
+
+/* What is known about a host name, or about an address for reverse lookups. */
+struct os_name {
+    struct list_node node; /* in os_net.names */
+    struct os_net *net;
+    char *key;
+    bool is_reverse;
+    struct strv answer; /* the last good one: IP addresses, or names; may be empty */
+    int err;            /* result of the last lookup */
+    bool is_denied;     /* since `answer`, a name server has said that the name does not exist */
+    char preferred[OS_ADDR_TEXT_MAX]; /* the address that last accepted a connection */
+    struct os_lookup *lookup;         /* NULL: none is running */
+    uint64_t started_ms;              /* of the last lookup */
+    struct list queries;
+};
+
+/* Waits for the answer of a name. The owner zeroes it and sets `timer.fire`, which is called at
+ * most twice: with an older answer if the lookup is slow, and with `is_final` when it has ended. */
+struct os_query {
+    struct env_timer timer;
+    struct list_node node;
+    struct os_name *name; /* valid until os_query_end */
+    bool is_final;
+};
+
+/* Starts a query for the addresses of the name `key`, or for the names of the address `key`.
+ * Returns ERR_LOOKUP if too many names are in use. */
+MUST_USE int os_query_start(struct os_query *q, struct os_net *net, const char *key,
+                            bool is_reverse);
+/* Ends a query, if it was started. The lookup continues. */
+void os_query_end(struct os_query *q);
+/* Frees all names and abandons the running lookups. All queries must have ended. */
+void os_names_deinit(struct os_net *net);
+/* Parses an IP address and a port, which may be NULL. Returns ERR_INVALID for a name. */
+MUST_USE int os_ip_parse(const char *ip, const char *port, struct sockaddr_storage *out,
+                         socklen_t *out_len);
+/* Returns whether the text of an IP address is IPv6. */
+static inline bool os_ip_is_v6(const char *ip)
+{
+    return strchr(ip, ':') != NULL;
+}
+
+/* ---- name_check.c ---- */
+/* Implements env_net_ops.name_check_start. */
+int os_name_check_start(struct env_net *n, const char *ip, const struct strv *names,
+                        struct env_name_check *owner);
+/* Implements env_net_ops.name_check_cancel. */
+void os_name_check_cancel(struct env_net *n, struct env_name_check *owner);
+
 /* ---- connect.c ---- */
+/* Appends the nonempty `ips` to the empty `out`, in the order of the connection attempts. */
+void os_ips_order(const struct strv *ips, const char *preferred, struct strv *out);
 /* Implements env_net_ops.connect. */
 int os_net_connect(struct env_net *n, const char *addr, uint64_t timeout_ms,
                    const struct env_conn_events *events, void *arg, struct env_conn **out);
-/* Cancels the attempt because its connection is closing. `k` frees itself. */
-void os_connect_abandon(struct os_connect *k);
+/* Cancels the remaining attempts, and detaches `k` from its connection. */
+void os_connect_free(struct os_connect *k);
 
 /* ---- listener.c ---- */
 /* Implements env_net_ops.listen. */

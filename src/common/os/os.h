@@ -206,14 +206,8 @@ MUST_USE int os_sd_notify(const char *state);
  * if there is none (cli.md 1.2: "detected default host for advertise"). */
 MUST_USE int os_default_host(char *out, size_t cap);
 
-/* Returns whether the IP `address` belongs to one of `names`, by reverse or forward DNS lookup.
- * `names` is a sequence of NUL-terminated names, `names_len` bytes in total. A wildcard "*.x"
- * matches any reverse name under x. Blocks on DNS. */
-bool os_address_has_name(const char *address, const char *names, size_t names_len);
-
-/* Resolves "name:port" and appends "ip:port", preferring IPv4. Returns ERR_NOT_FOUND for an unknown
- * host, or ERR_INVALID for a malformed address or a Unix socket. Blocks on DNS, so use it only at
- * startup or through os/lookup.h. */
+/* Resolves "name:port" and appends "ip:port", preferring IPv4. Returns ERR_NO_HOST, ERR_LOOKUP, or
+ * ERR_INVALID for a malformed address or a Unix socket. Blocks on DNS, so use it only at startup. */
 MUST_USE int os_resolve(const char *host_port, struct buf *out);
 /* After os_resolve has failed, appends Go's error text: "lookup m1.example on 127.0.0.1:53: no such
  * host". */

@@ -20,12 +20,12 @@ static_assert(THREAD_WAL == 1 << ENV_THREAD_WAL && THREAD_BACKEND == 1 << ENV_TH
                   THREAD_NET == 1 << ENV_THREAD_NET,
               "a worker's role bit is its index");
 
-static void done_push(struct os_env *env, struct list_node *node)
+void os_job_complete(struct os_env *env, struct env_job *job)
 {
     struct os_completions *done = &env->exec.done;
     pthread_mutex_lock(&done->mutex);
     bool was_empty = list_is_empty(&done->jobs);
-    list_push_back(&done->jobs, node);
+    list_push_back(&done->jobs, &job->node);
     pthread_mutex_unlock(&done->mutex);
     if (was_empty) {
         const uint64_t one = 1;
@@ -61,7 +61,7 @@ static void *worker_main(void *arg)
     for (struct list_node *node; (node = queue_pop(queue)) != NULL;) {
         struct env_job *job = LIST_ENTRY(node, struct env_job, node);
         job->run(job);
-        done_push(queue->env, node);
+        os_job_complete(queue->env, job);
     }
     return NULL;
 }
@@ -77,7 +77,7 @@ static void *backup_main(void *arg)
         job->run(job);
         pthread_mutex_lock(&queue->mutex);
         if (!queue->is_abandoned) {
-            done_push(queue->env, node);
+            os_job_complete(queue->env, job);
         }
         pthread_mutex_unlock(&queue->mutex);
     }

@@ -8,18 +8,22 @@
  * LIMIT_DISK_IDLE_MS without writes, an empty append probes the disk: the WAL thread overwrites
  * zeros with zeros and syncs.
  *
- * A stalled member reports the stall in its log, health endpoints and metrics, and transfers
- * leadership.
+ * A stalled member reports the stall in its log, health endpoints and metrics. A stalled leader
+ * times how long the other voters take to make a new entry durable, and transfers leadership only
+ * to one that is FASTER_FACTOR times faster. If all disks are slow, an election would only add to
+ * the delay. These trials back off, so that erratic disks cannot pass leadership around.
  *
  * Time without ticks does not count, because a suspended process or migrated VM cannot measure how
  * long its disk took.
  */
+#include "base/backoff.h"
+#include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "replica/internal.h"
 
-enum { NS_PER_MS = 1000000 };
+enum { NS_PER_MS = 1000000, FASTER_FACTOR = 4, TRIAL_MEMORY_MS = 60000 };
 
 uint64_t replica_disk_stall_ms(const struct replica *r)
 {
@@ -64,7 +68,36 @@ static uint64_t probe_interval_ms(const struct replica *r)
                                                   : LIMIT_DISK_IDLE_MS;
 }
 
-void replica_disk_tick(struct replica *r, uint64_t db_pending_since_ms)
+/* Returns true if a trial has begun, which needs a new entry. */
+static bool try_transfer(struct replica *r, uint64_t threshold_ms)
+{
+    struct replica_disk *d = &r->disk;
+    raft_index match = 0;
+    uint64_t to = replica_best_voter(r, NULL, &match), stall_ms = replica_disk_stall_ms(r);
+    uint64_t trial_age_ms = r->now_ms - d->trial_ms;
+    if (!replica_is_leader(r) || FASTER_FACTOR * trial_age_ms > stall_ms) {
+        d->trial_index = 0;
+    }
+    if (to == 0) {
+        return false;
+    }
+    if (d->trial_index != 0 && match >= d->trial_index) {
+        d->trial_index = 0;
+        replica_transfer_to_best_voter(r, NULL, "the disk of this leader is stalled");
+        return false;
+    }
+    d->trials = trial_age_ms < TRIAL_MEMORY_MS ? d->trials : 0;
+    uint64_t wait_ms = backoff_ms(d->trials + 1, threshold_ms, 4 * threshold_ms);
+    if (d->trial_index != 0 || u64_min(stall_ms, trial_age_ms) < wait_ms) {
+        return false;
+    }
+    d->trials++;
+    d->trial_ms = r->now_ms;
+    d->trial_index = raft_log_last_index(r->raft) + 1;
+    return true;
+}
+
+bool replica_disk_tick(struct replica *r, uint64_t db_pending_since_ms)
 {
     ensure(r->disk.last_tick_ms == r->now_ms); /* call replica_detect_pause_ms() first */
     uint64_t threshold_ms = 2 * replica_election_timeout_ms(r);
@@ -74,11 +107,11 @@ void replica_disk_tick(struct replica *r, uint64_t db_pending_since_ms)
     if (is_stalled) {
         r->disk.stalled_since_ms = r->disk.stalled_since_ms == 0 ? since : r->disk.stalled_since_ms;
         log_stall(r);
-        replica_transfer_to_best_voter(r, "the disk of this leader is stalled");
     } else if (r->disk.stalled_since_ms != 0) {
         log_warn("disk stall has ended", LOG_HEX("local-member-id", r->config.member_id),
                  LOG_NS("duration", replica_disk_stall_ms(r) * NS_PER_MS));
-        r->disk.stalled_since_ms = r->disk.last_log_ms = 0;
+        r->disk.stalled_since_ms = r->disk.last_log_ms = r->disk.trial_index = 0;
     }
     replica_append_probe(r, probe_interval_ms(r));
+    return is_stalled && try_transfer(r, threshold_ms);
 }

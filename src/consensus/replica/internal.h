@@ -34,6 +34,9 @@ struct replica_disk {
     uint64_t last_tick_ms;     /* 0 = no tick yet */
     uint64_t stalled_since_ms; /* 0 = not stalled */
     uint64_t last_log_ms;
+    raft_index trial_index; /* the entry whose acknowledgement is being timed; 0 = none */
+    uint64_t trial_ms;      /* start of the last trial */
+    unsigned trials;        /* recent ones */
 };
 
 enum replica_save_stage { REPLICA_SAVE_NONE, REPLICA_SAVE_WAITING, REPLICA_SAVE_WRITING };
@@ -142,6 +145,9 @@ void replica_update_soft_state(struct replica *r, const struct raft_ready *ready
                                struct replica_ready *out);
 /* Sets the time since which no leader is known. Called at startup. */
 void replica_leader_unknown_since(struct replica *r, uint64_t now_ms);
+/* Returns the target that replica_transfer_to_best_voter would choose, or 0, and its match index. */
+uint64_t replica_best_voter(const struct replica *r, const struct raft_ids *excluded,
+                            raft_index *out_match);
 /* Extends the period of replica_is_replacing_leader() if `m` is from the leader. */
 void replica_note_leader_contact(struct replica *r, const struct raft_message *m);
 

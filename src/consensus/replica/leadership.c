@@ -13,6 +13,7 @@
  * L2  Shutdown waits for a new leader until step_down_deadline_ms at most.
  */
 #include "base/log.h"
+#include "raft/ids.h"
 #include "replica/internal.h"
 
 /* The first attempt fails if the target is also stopping or is in a pre-vote. */
@@ -146,30 +147,30 @@ void replica_log_transfer_finished(const struct replica *r)
              LOG_NS("took", (r->now_ms - r->leadership.transfer_started_ms) * 1000000));
 }
 
-/* Returns the recently active voter with the highest match index, or 0. */
-static uint64_t best_voter(const struct replica *r)
+uint64_t replica_best_voter(const struct replica *r, const struct raft_ids *excluded,
+                            raft_index *out_match)
 {
     struct raft_member_status st[2 * RAFT_MEMBERS_MAX];
-    size_t count = raft_member_statuses(r->raft, st, ARRAY_LEN(st));
+    bool may_transfer = replica_is_leader(r) && replica_transferee(r) == 0;
+    size_t count = may_transfer ? raft_member_statuses(r->raft, st, ARRAY_LEN(st)) : 0;
     uint64_t best = 0;
-    raft_index match = 0;
+    *out_match = 0;
     for (size_t i = 0; i < count && i < ARRAY_LEN(st); i++) {
-        bool is_candidate = st[i].id != r->config.member_id && !st[i].is_learner &&
-                            st[i].recent_active && st[i].match >= match;
-        if (is_candidate) {
+        if (st[i].id != r->config.member_id && !st[i].is_learner && st[i].recent_active &&
+            st[i].match >= *out_match &&
+            (excluded == NULL || !raft_ids_contains(excluded, st[i].id))) {
             best = st[i].id;
-            match = st[i].match;
+            *out_match = st[i].match;
         }
     }
     return best;
 }
 
-void replica_transfer_to_best_voter(struct replica *r, const char *reason)
+void replica_transfer_to_best_voter(struct replica *r, const struct raft_ids *excluded,
+                                    const char *reason)
 {
-    if (!replica_is_leader(r) || replica_transferee(r) != 0) {
-        return;
-    }
-    uint64_t to = best_voter(r);
+    raft_index match;
+    uint64_t to = replica_best_voter(r, excluded, &match);
     if (to != 0) {
         log_warn(reason, LOG_HEX("local-member-id", r->config.member_id));
         replica_transfer_leadership(r, to);

@@ -278,9 +278,11 @@ void replica_transfer_leadership(struct replica *r, uint64_t to);
 uint64_t replica_transferee(const struct replica *r);
 /* Logs etcd's "leadership transfer finished" line. */
 void replica_log_transfer_finished(const struct replica *r);
-/* Logs `reason` and transfers leadership to the active voter with the longest matching log. Does
- * nothing if this member is not the leader, is already transferring, or has no such voter. */
-void replica_transfer_to_best_voter(struct replica *r, const char *reason);
+/* Logs `reason` and transfers leadership to the active voter with the longest matching log, except
+ * those in `excluded`, which may be NULL. Does nothing if this member is not the leader, is already
+ * transferring, or has no such voter. */
+void replica_transfer_to_best_voter(struct replica *r, const struct raft_ids *excluded,
+                                    const char *reason);
 /* Prepares for shutdown. From now on the member ignores MsgTimeoutNow and starts no fast election.
  * If it is the leader and another voter is connected, it starts a transfer that may take up to
  * `timeout_ms`. The first attempt goes to `preferred`, unless that is 0. */
@@ -302,8 +304,9 @@ void replica_step_down_cancel(struct replica *r);
 uint64_t replica_detect_pause_ms(struct replica *r);
 /* Checks for a disk stall, transfers leadership during one, and probes an idle disk.
  * `db_pending_since_ms` is since when an overdue database write has been pending, or UINT64_MAX if
- * none is. */
-void replica_disk_tick(struct replica *r, uint64_t db_pending_since_ms);
+ * none is. Returns true if the caller must propose an entry without effect, with which a stalled
+ * leader measures the other disks. */
+MUST_USE bool replica_disk_tick(struct replica *r, uint64_t db_pending_since_ms);
 /* Returns the duration of the current disk stall, or 0 if there is none. */
 uint64_t replica_disk_stall_ms(const struct replica *r);
 

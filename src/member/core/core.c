@@ -144,9 +144,11 @@ static void on_tick(struct core *c)
     core_priorities_tick(c);
     state_machine_commit_deadline_extend(c->machine, replica_detect_pause_ms(c->replica));
     /* A commit that waits for disk space is not a disk stall. */
-    replica_disk_tick(c->replica, c->is_short_of_space
-                                      ? UINT64_MAX
-                                      : state_machine_commit_deadline_ms(c->machine));
+    uint64_t commit_ms =
+        c->is_short_of_space ? UINT64_MAX : state_machine_commit_deadline_ms(c->machine);
+    if (replica_disk_tick(c->replica, commit_ms) && !c->is_stopping && c->fatal == 0) {
+        core_propose_internal(c, WIRE_INTERNAL_ALARM, SLICE_NULL, NULL); /* lists the alarms */
+    }
 }
 
 static void on_proposal(struct core *c, struct core_request *r)
@@ -362,6 +364,7 @@ static void begin_step(struct core *c, uint64_t now_ms)
 {
     assert_thread(THREAD_MAIN);
     ensure(now_ms >= c->now_ms);
+    core_leases_time_passes(c, now_ms);
     c->now_ms = now_ms;
     replica_begin_step(c->replica, now_ms);
     state_machine_set_time(c->machine, now_ms);

@@ -94,7 +94,7 @@ void core_disk_reported(struct core *c, const struct core_disk_report *report)
 void core_disk_filled(struct core *c)
 {
     c->space.wants_transfer = true;
-    replica_transfer_to_best_voter(c->replica, core_disk_transfer_reason(c));
+    core_priorities_resign(c, core_disk_transfer_reason(c));
 }
 
 const char *core_disk_transfer_reason(const struct core *c)

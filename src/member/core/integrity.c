@@ -118,7 +118,7 @@ void core_integrity_tick(struct core *c)
     if (reason == NULL) {
         x->transfers = x->is_wal_corrupt ? x->transfers : 0;
     } else if (replica_is_leader(c->replica) && c->fatal == 0) {
-        replica_transfer_to_best_voter(c->replica, reason);
+        core_priorities_resign(c, reason);
         /* Back off only if a transfer started. No voter counts as active just after Raft's quorum
          * check, and every retry could fall on that tick. */
         if (replica_transferee(c->replica) != 0) {

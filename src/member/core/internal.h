@@ -172,7 +172,6 @@ struct core_leases {
     bool has_changed;          /* the waiting renewals must be retried */
     size_t entries;            /* revocations and checkpoints in flight; at most one scan's worth */
     uint64_t scan_ms;          /* time of the next scan */
-    uint64_t tick_ms;          /* time of the last tick */
     uint64_t confirm_until_ms; /* until then, renewals need a ReadIndex round */
     uint64_t expired;
     uint64_t renewed;
@@ -192,6 +191,7 @@ struct core_candidate {
     uint64_t fit_since_ms;  /* start of its unbroken series of responses with this priority */
     uint64_t held_until_ms; /* damping: it is not preferred before this time */
     bool has_led;
+    bool is_unfit; /* from its last heartbeat response */
 };
 
 struct core_priorities {
@@ -564,6 +564,8 @@ void core_wait_physical(struct core *c, struct core_proposal *p, int err);
 void core_leases_init(struct core *c);
 /* On the leader, proposes revocations of expired leases and checkpoints. */
 void core_leases_tick(struct core *c);
+/* Call it before the clock of the core advances to `now_ms`. */
+void core_leases_time_passes(struct core *c, uint64_t now_ms);
 /* Fails the waiting renewals. */
 void core_leases_stop(struct core *c);
 /* Fills in the lease counters. */
@@ -589,6 +591,8 @@ void core_priorities_message(struct core *c, const struct raft_message *m);
 void core_priorities_new_leader(struct core *c);
 /* Returns the best leader after this one has begun to stop, or 0 if none is known. */
 uint64_t core_priorities_successor(struct core *c);
+/* As a leader with a problem, logs `reason` and transfers leadership to a member that reports none. */
+void core_priorities_resign(struct core *c, const char *reason);
 /* As the leader, transfers leadership to a member with a higher priority. */
 void core_priorities_tick(struct core *c);
 

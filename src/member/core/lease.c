@@ -111,21 +111,22 @@ static void write_checkpoints(struct core *c)
     mem_free(due);
 }
 
-/* A leader whose process stalled may have been deposed. For one election timeout, its renewals need
- * confirmation by a quorum. */
-static void detect_stall(struct core *c)
+/* The core is stepped at every tick, so a longer gap means that the process did not run. Renewals
+ * may be waiting in its sockets, so that time does not count against any lease. A leader may also
+ * have been deposed. For one election timeout, its renewals need confirmation by a quorum. */
+void core_leases_time_passes(struct core *c, uint64_t now_ms)
 {
-    uint64_t tick = c->config.replica.heartbeat_ms;
-    if (c->leases.tick_ms != 0 && c->now_ms > c->leases.tick_ms + CORE_ACTIVE_TICKS * tick) {
-        c->leases.confirm_until_ms = c->now_ms + replica_election_timeout_ms(c->replica);
+    uint64_t gap_ms = now_ms - c->now_ms;
+    if (gap_ms > CORE_ACTIVE_TICKS * (uint64_t)c->config.replica.heartbeat_ms &&
+        replica_is_leader(c->replica)) {
+        lessor_credit(state_machine_lessor(c->machine), gap_ms);
+        c->leases.confirm_until_ms = now_ms + replica_election_timeout_ms(c->replica);
     }
-    c->leases.tick_ms = c->now_ms;
 }
 
 void core_leases_tick(struct core *c)
 {
     ensure(c->leases.entries <= LEASE_EXPIRED_MAX + CORE_CHECKPOINT_ENTRIES); /* E2 */
-    detect_stall(c);
     bool may_propose = replica_is_leader(c->replica) && !c->is_stopping && c->fatal == 0 &&
                        !c->is_disk_exhausted && !replica_is_stepping_down(c->replica);
     if (!may_propose || c->now_ms < c->leases.scan_ms || c->leases.entries >= LEASE_EXPIRED_MAX) {
@@ -206,7 +207,7 @@ void core_lease_renew_now(struct core *c, struct core_request *r)
 static void renew_known(struct core *c, struct core_renewal *renewal)
 {
     ensure(!list_node_is_linked(&renewal->req.node));
-    bool is_fast = c->config.fast_keep_alive && !renewal->is_from_peer;
+    bool is_fast = renewal->is_from_peer ? renewal->peer_catches_up : c->config.fast_keep_alive;
     if (is_fast && lessor_has(state_machine_lessor(c->machine), renewal->lease_id)) {
         core_lease_renew_now(c, &renewal->req);
     } else {
@@ -230,10 +231,7 @@ void core_lease_renew(struct core *c, struct core_request *r)
 {
     ensure(r->stage == CORE_STAGE_NONE);
     struct core_renewal *renewal = core_renewal_of(r);
-    uint64_t active_ms = CORE_ACTIVE_TICKS * (uint64_t)c->config.replica.heartbeat_ms;
-    bool is_active = c->now_ms <= c->leases.tick_ms + active_ms;
-    bool is_confirmed =
-        renewal->is_from_peer || (is_active && c->now_ms >= c->leases.confirm_until_ms);
+    bool is_confirmed = renewal->is_from_peer || c->now_ms >= c->leases.confirm_until_ms;
     if (!renewal->is_from_peer && !replica_is_leader(c->replica)) {
         core_reply(c, r, ERR_RPC_NOT_LEADER);
     } else if (is_confirmed && lessor_has(state_machine_lessor(c->machine), renewal->lease_id)) {

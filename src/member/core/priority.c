@@ -20,7 +20,8 @@ enum {
     HOLD_MS = 60000,
     RETRY_MS = 2000, /* a transfer that fails blocks writes for an election timeout */
     SAMPLE_TICKS = 3,
-    NOTE_BASE = 256, /* a note is connected voters * NOTE_BASE + priority; 0 means no report */
+    NOTE_BASE = 256,      /* a note is connected voters * NOTE_BASE + priority; 0 means no report */
+    NOTE_UNFIT = 1 << 16, /* replaces the priority, and reads as priority 0 */
 };
 
 static struct core_candidate *candidate_of(struct core *c, uint64_t id)
@@ -73,7 +74,7 @@ static uint64_t reported_priority(const struct core *c, uint64_t note)
 void core_priorities_message(struct core *c, const struct raft_message *m)
 {
     if (m->type == RAFT_MSG_HEARTBEAT) {
-        uint64_t priority = is_fit(c) ? c->config.leader_priority : 0;
+        uint64_t priority = is_fit(c) ? c->config.leader_priority : NOTE_UNFIT;
         replica_set_heartbeat_note(c->replica, connected_voters(c) * NOTE_BASE + priority);
     } else if (m->type == RAFT_MSG_HEARTBEAT_RESP && m->term == core_term(c) &&
                membership_find(core_members(c), m->from) != NULL) {
@@ -83,6 +84,7 @@ void core_priorities_message(struct core *c, const struct raft_message *m)
             from->fit_since_ms = c->now_ms;
         }
         from->priority = priority;
+        from->is_unfit = (m->index & NOTE_UNFIT) != 0;
         from->response_ms = c->now_ms;
     }
 }
@@ -148,6 +150,20 @@ uint64_t core_priorities_successor(struct core *c)
 {
     const struct core_candidate *m = replica_raft_is_leader(c->replica) ? best_candidate(c) : NULL;
     return m != NULL ? m->id : 0;
+}
+
+void core_priorities_resign(struct core *c, const char *reason)
+{
+    struct raft_ids unfit = {0};
+    /* Any other problem is better than wrong data. */
+    for (size_t i = 0; !core_is_diverged(c) && i < core_members(c)->count; i++) {
+        const struct core_candidate *m = candidate_of(c, core_members(c)->members[i].id);
+        /* Right after an election, no member has reported yet. */
+        if ((m->is_unfit || m->response_ms == 0) && unfit.count < ARRAY_LEN(unfit.ids)) {
+            unfit.ids[unfit.count++] = m->id;
+        }
+    }
+    replica_transfer_to_best_voter(c->replica, &unfit, reason);
 }
 
 void core_priorities_tick(struct core *c)

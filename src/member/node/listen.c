@@ -134,7 +134,6 @@ int node_listen_peers(const struct node_config *c, struct net_server *net,
         .accept = NET_ACCEPT_HTTP,
         .is_peer = true,
         .tls = c->peer_tls,
-        .address_has_name = c->host != NULL ? c->host->address_has_name : NULL,
         .net = c->net,
     };
     lo.handlers = peer_handlers(transport, &lo.handler_count);
@@ -149,7 +148,6 @@ static int listen_clients(struct node *n, struct buf *error)
     struct net_listen_options lo = {
         .accept = NET_ACCEPT_GRPC | (is_split ? 0u : (unsigned)NET_ACCEPT_HTTP),
         .tls = c->client_tls,
-        .address_has_name = c->host != NULL ? c->host->address_has_name : NULL,
         .http_filter = httpapi_filter,
         .is_trusted_origin = httpapi_is_trusted_origin,
         .http_extra_headers = httpapi_cors_headers,
@@ -200,7 +198,6 @@ int node_listen_early(const struct node_config *c, struct net_server *net,
         .accept = NET_ACCEPT_HTTP,
         .is_peer = true,
         .tls = c->peer_tls,
-        .address_has_name = c->host != NULL ? c->host->address_has_name : NULL,
         .handlers = peer_handler,
         .handler_count = 1,
         .net = c->net,

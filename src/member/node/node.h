@@ -70,7 +70,6 @@ struct node_urls {
 struct node_host {
     struct httpapi_process process;
     void (*append_errno)(struct buf *error); /* see os_append_errno */
-    bool (*address_has_name)(const char *address, const char *names, size_t names_len);
 };
 
 /* Callbacks. `arg` is node_config.arg. */

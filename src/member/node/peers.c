@@ -25,7 +25,7 @@ enum { STOP_GRACE_MS = 500, VERSION_TIMEOUT_MS = 3000, HEADER_TIMEOUT_MS = 5000 
 static int on_message(void *arg, const struct raft_message *m)
 {
     struct node *n = arg;
-    return driver_message(n->parts.driver, m);
+    return service_on_peer_message(n->parts.service, m) ? 0 : driver_message(n->parts.driver, m);
 }
 
 static int on_snapshot(void *arg, const struct peer_snapshot_in *in)
@@ -308,6 +308,11 @@ static void cancel_request(void *arg, void *handle)
     mem_free(q);
 }
 
+static void send_message(void *arg, const struct raft_message *m)
+{
+    on_messages(arg, m, 1);
+}
+
 /* ---- lifecycle ---- */
 
 static struct peer_config peer_config_of(const struct node_config *c)
@@ -368,8 +373,8 @@ void node_peers_open(struct node *n)
     n->parts.transport = peer_transport_create(&pc);
     n->peers_changed_ms = env_mono_ms(c->env);
     n->pool = net_conn_pool_create(c->env, LIMIT_HTTP_IDLE_CONNS, NET_REQUEST_IDLE_MS);
-    n->peer_client =
-        (struct service_peers){.send = send_request, .cancel = cancel_request, .arg = n};
+    n->peer_client = (struct service_peers){
+        .send = send_request, .cancel = cancel_request, .send_message = send_message, .arg = n};
     n->peer_server = net_server_create(&so);
     peer_members_set(n->parts.transport, core_members(core));
 }

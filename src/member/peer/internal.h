@@ -38,7 +38,7 @@ enum {
     PEER_PROBE_MS = 4000,
     PEER_POST_TIMEOUT_MS = 10000,
     PEER_PIPE_IDLE_MS = 2000,           /* Go listeners close idle connections after 5 s */
-    PEER_SNAPSHOT_STALL_MS = 10000,     /* the receiver accepts no bytes for this long */
+    PEER_SNAPSHOT_STALL_MS = 30000,     /* without progress, on either side */
     PEER_SNAPSHOT_RESPONSE_MS = 300000, /* the receiver syncs the file before it responds */
     /* It also verifies the file, so the wait grows with the size at this rate: 20 MB/s. */
     PEER_SNAPSHOT_VERIFY_BYTES_PER_MS = 20000,
@@ -119,6 +119,7 @@ struct peer_post {
 struct peer_pipe {
     struct peer *peer;
     struct net_http_client *client;
+    size_t url;             /* index of the URL of `client` */
     struct peer_post *post; /* the message in flight */
     uint64_t used_ms;
     int status;
@@ -150,6 +151,7 @@ void peer_pipeline_tick(struct peer *p, uint64_t now_ms);
 struct peer_probe {
     struct peer *peer;
     struct net_http_client *client;
+    size_t url;       /* index of the URL of `client` */
     uint64_t sent_ns; /* monotonic; 0 if no probe is in flight */
     int64_t sent_wall_ns;
     uint64_t next_ms;
@@ -243,14 +245,15 @@ bool peer_is_cluster_mismatch(const struct peer *p, const struct h1_head *head);
 /* Explains a response that rejects a Raft request, or returns "" if there is nothing to add to
  * ERR_REJECTED. The text is static. */
 const char *peer_rejection_reason(const struct peer *p, const struct h1_head *head);
-/* Switches to the next URL after a failure. */
-void peer_url_rotate(struct peer *p);
+/* Switches to the next URL if the one with the index `url` is still the current one. Several
+ * connections report the same failure, and must not undo each other's switch. */
+void peer_url_failed(struct peer *p, size_t url);
 /* Records an X-Server-Version header, if it is valid. */
 void peer_set_version(struct peer *p, struct slice text);
 
-/* Dials the current URL. */
+/* Dials the current URL. Sets `out_url` to its index, also on failure. */
 MUST_USE int peer_client_open(struct peer *p, const struct net_http_client_events *events,
-                              void *arg, struct net_http_client **out);
+                              void *arg, struct net_http_client **out, size_t *out_url);
 /* Fills in the headers of stream, message and snapshot requests (peer-protocol 2.3) and returns
  * their number. Probes do not send them. */
 size_t peer_request_headers(const struct peer *p, struct h1_header out[PEER_HEADERS_MAX]);
@@ -288,7 +291,7 @@ struct peer_transport {
     struct buf urls_text; /* this member's peer URLs, comma-separated */
     char *snap_dir;
     uint64_t dial_timeout_ms;
-    uint64_t read_ms;  /* timeout for a silent incoming stream or snapshot */
+    uint64_t read_ms;  /* timeout for a silent incoming stream */
     uint64_t write_ms; /* timeout for a stalled outgoing stream */
     int (*snapshot_prepare)(struct env_disk *disk, const char *path,
                             const struct raft_snapshot_meta *meta, struct slice v2_json,

@@ -135,7 +135,7 @@ const char *peer_no_response_reason(const struct peer *p, const struct net_http_
 {
     const char *tls_error = net_http_client_tls_error(client);
     if (tls_error[0] == 0 && err == ERR_TRUNCATED && p->urls.count > 0 &&
-        url_is_secure(p->urls.items[p->url % p->urls.count])) {
+        url_is_secure(p->urls.items[p->url])) {
         return "closed without a response; it may have rejected the peer certificate (search its "
                "log for 'rejected connection')";
     }
@@ -170,20 +170,23 @@ void peer_set_version(struct peer *p, struct slice text)
 
 /* ---- addresses ---- */
 
-void peer_url_rotate(struct peer *p)
+void peer_url_failed(struct peer *p, size_t url)
 {
-    p->url = p->urls.count == 0 ? 0 : (p->url + 1) % p->urls.count;
+    if (url == p->url && p->urls.count > 0) {
+        p->url = (url + 1) % p->urls.count;
+    }
 }
 
 int peer_client_open(struct peer *p, const struct net_http_client_events *events, void *arg,
-                     struct net_http_client **out)
+                     struct net_http_client **out, size_t *out_url)
 {
     const struct peer_transport *t = p->transport;
+    *out_url = p->url;
     if (p->urls.count == 0) {
         return ERR_NOT_FOUND;
     }
-    return net_http_client_dial(t->env, t->tls, p->urls.items[p->url % p->urls.count],
-                                t->dial_timeout_ms, events, arg, out);
+    return net_http_client_dial(t->env, t->tls, p->urls.items[p->url], t->dial_timeout_ms, events,
+                                arg, out);
 }
 
 size_t peer_request_headers(const struct peer *p, struct h1_header out[PEER_HEADERS_MAX])

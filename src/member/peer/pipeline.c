@@ -44,7 +44,7 @@ static void post_failed(struct peer_pipe *pipe, int err)
                          : has_no_response   ? peer_no_response_reason(p, pipe->client, err)
                                              : "";
     peer_deactivate_with_reason(p, "post", err, reason);
-    peer_url_rotate(p);
+    peer_url_failed(p, pipe->url);
     pipe_close(pipe);
 }
 
@@ -137,7 +137,9 @@ static void pipe_send_next(struct peer_pipe *pipe)
             net_http_client_destroy(pipe->client);
             pipe->client = NULL;
         }
-        int err = pipe->client != NULL ? 0 : peer_client_open(p, &events, pipe, &pipe->client);
+        int err = pipe->client != NULL
+                      ? 0
+                      : peer_client_open(p, &events, pipe, &pipe->client, &pipe->url);
         if (err != 0) {
             pipe->client = NULL;
             post_failed(pipe, err);
@@ -184,8 +186,11 @@ void peer_pipeline_tick(struct peer *p, uint64_t now_ms)
     for (size_t i = 0; i < PEER_PIPES; i++) {
         struct peer_pipe *pipe = &p->pipeline.pipes[i];
         uint64_t age = now_ms - pipe->used_ms;
-        if (pipe->post != NULL && age >= PEER_POST_TIMEOUT_MS) {
-            post_failed(pipe, ERR_TIMED_OUT);
+        bool is_late = pipe->post != NULL && age >= PEER_POST_TIMEOUT_MS;
+        if (is_late && net_http_client_has_progressed(pipe->client)) {
+            pipe->used_ms = now_ms;
+        } else if (is_late) {
+            post_failed(pipe, net_http_client_timeout_err(pipe->client));
             pipe_send_next(pipe);
         } else if (pipe->post == NULL && pipe->client != NULL && age >= PEER_PIPE_IDLE_MS) {
             pipe_close(pipe);

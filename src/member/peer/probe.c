@@ -166,7 +166,7 @@ static void on_end(void *arg)
     int64_t their_ns = 0;
     int err = b->status == 200 ? peer_probe_parse(buf_slice(&b->body), &their_ns) : ERR_REJECTED;
     if (err != 0 || b->sent_ns == 0) {
-        peer_url_rotate(b->peer);
+        peer_url_failed(b->peer, b->url);
         probe_failed(b, err);
         return;
     }
@@ -206,7 +206,7 @@ static void probe_send(struct peer_probe *b)
         b->client = NULL;
     }
     if (b->client == NULL) {
-        int err = peer_client_open(b->peer, &events, b, &b->client);
+        int err = peer_client_open(b->peer, &events, b, &b->client, &b->url);
         if (err != 0) {
             b->client = NULL;
             probe_failed(b, err);
@@ -224,7 +224,7 @@ void peer_probe_tick(struct peer_probe *b, uint64_t now_ms)
         return;
     }
     if (b->sent_ns != 0) {
-        probe_failed(b, ERR_TIMED_OUT);
+        probe_failed(b, net_http_client_timeout_err(b->client));
     }
     b->next_ms = now_ms + PEER_PROBE_MS;
     probe_send(b);

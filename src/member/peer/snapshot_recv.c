@@ -409,7 +409,8 @@ void peer_snaps_in_tick(struct peer_transport *t, uint64_t now_ms)
     LIST_FOREACH (&t->snaps_in, n) {
         struct snap_in *in = LIST_ENTRY(n, struct snap_in, node);
         bool is_waiting = !in->is_complete && !in->is_paused && !in->is_finished;
-        if (is_waiting && now_ms - in->last_read_ms >= t->read_ms) {
+        if (is_waiting &&
+            now_ms - in->last_read_ms >= u64_max(t->read_ms, PEER_SNAPSHOT_STALL_MS)) {
             reject(in, 500, "failed to save KV snapshot", "i/o timeout");
             cleanup(in);
         }

@@ -19,6 +19,7 @@ struct snap_out {
     struct peer *peer;              /* NULL once the transfer has ended */
     struct net_http_client *client; /* NULL once the transfer has ended */
     struct peer_snapshot source;    /* its borrowed fields are invalid after the start */
+    size_t url;
     raft_index index;
     uint8_t *chunk;
     size_t chunk_len;
@@ -86,7 +87,7 @@ static void finish(struct snap_out *out, int err)
                  LOG_STR("error", failure_text(out, err)));
         p->stats.snapshots_failed++;
         if (out->status != 500 && out->read_err == 0) { /* a 500 shows that the URL works */
-            peer_url_rotate(p);
+            peer_url_failed(p, out->url);
             peer_deactivate_with_reason(p, "post", err, failure_text(out, err));
         }
         peer_report_add(t, p->id, PEER_REPORT_UNREACHABLE);
@@ -244,11 +245,11 @@ void peer_send_snapshot(struct peer_transport *t, const struct peer_snapshot *s)
     out->peer = p;
     out->source = *s;
     out->index = s->meta->index;
-    int err = peer_client_open(p, &events, out, &out->client);
+    int err = peer_client_open(p, &events, out, &out->client, &out->url);
     if (err != 0) {
+        peer_url_failed(p, out->url);
         mem_free(out);
         peer_deactivate(p, "dial", err);
-        peer_url_rotate(p);
         fail_to_start(t, s);
         return;
     }
@@ -275,8 +276,10 @@ void peer_snaps_out_tick(struct peer_transport *t, uint64_t now_ms)
         uint64_t verify_ms = out->source.db_bytes / PEER_SNAPSHOT_VERIFY_BYTES_PER_MS;
         uint64_t max =
             out->is_sent ? PEER_SNAPSHOT_RESPONSE_MS + verify_ms : PEER_SNAPSHOT_STALL_MS;
-        if (!out->is_reading && now_ms - out->progress_ms >= max) {
-            finish(out, ERR_TIMED_OUT);
+        if (net_http_client_has_progressed(out->client)) {
+            out->progress_ms = now_ms;
+        } else if (!out->is_reading && now_ms - out->progress_ms >= max) {
+            finish(out, net_http_client_timeout_err(out->client));
         }
     }
 }

@@ -100,7 +100,7 @@ static void on_rejected(struct peer_reader *r, const struct h1_head *head)
     if (p->active_since_ms == 0) {
         peer_deactivate_with_reason(p, "dial", ERR_REJECTED, peer_rejection_reason(p, head));
     }
-    peer_url_rotate(p);
+    peer_url_failed(p, r->url);
     end_and_redial(r, true);
 }
 
@@ -172,7 +172,7 @@ static void on_down(void *arg, int err)
     if (!was_open) {
         peer_deactivate_with_reason(r->peer, "dial", err,
                                     peer_no_response_reason(r->peer, r->client, err));
-        peer_url_rotate(r->peer);
+        peer_url_failed(r->peer, r->url);
     } else if (!is_end) {
         peer_deactivate_with_reason(r->peer, "read", err, net_http_client_tls_error(r->client));
     }
@@ -208,7 +208,6 @@ static void dial(struct env_timer *timer)
 {
     struct peer_reader *r = container_of(timer, struct peer_reader, timer);
     ensure(r->client == NULL && !r->peer->is_stopped);
-    r->url = r->peer->urls.count == 0 ? 0 : r->peer->url % r->peer->urls.count;
     r->dial_ms = r->last_read_ms = now_of(r);
     peer_decoder_deinit(&r->decoder);
     peer_decoder_init(&r->decoder, r->channel);
@@ -216,10 +215,10 @@ static void dial(struct env_timer *timer)
     r->decoder.to = r->peer->transport->local_id;
     r->decoder.on_message = on_message;
     r->decoder.arg = r;
-    int err = peer_client_open(r->peer, &events, r, &r->client);
+    int err = peer_client_open(r->peer, &events, r, &r->client, &r->url);
     if (err != 0) {
         r->client = NULL;
-        peer_url_rotate(r->peer);
+        peer_url_failed(r->peer, r->url);
         peer_deactivate(r->peer, "dial", err);
         end_and_redial(r, true);
         return;
@@ -267,12 +266,15 @@ void peer_reader_reset_backoff(struct peer_reader *r)
 
 void peer_reader_tick(struct peer_reader *r, uint64_t now_ms)
 {
+    /* Link heartbeats come every third of read_ms. Another URL is worth a try after one is lost. */
+    uint64_t read_ms = r->peer->transport->read_ms;
+    bool has_choice = r->is_open && r->peer->urls.count > 1;
     if (r->client == NULL ||
-        now_ms - r->last_read_ms < PEER_READ_GRACE_MS + r->peer->transport->read_ms) {
+        now_ms - r->last_read_ms < (has_choice ? read_ms * 3 / 5 : read_ms + PEER_READ_GRACE_MS)) {
         return;
     }
-    peer_deactivate(r->peer, r->is_open ? "read" : "dial", ERR_TIMED_OUT);
-    peer_url_rotate(r->peer);
+    peer_deactivate(r->peer, r->is_open ? "read" : "dial", net_http_client_timeout_err(r->client));
+    peer_url_failed(r->peer, r->url);
     end_and_redial(r, true);
     peer_detector_on_close(r->peer, r->channel, false);
 }

@@ -143,17 +143,14 @@ void peer_writer_flush(struct peer_writer *w)
     }
 }
 
-static bool has_stalled(const struct peer_writer *w, uint64_t now_ms)
-{
-    return queued(w) > 0 && now_ms - w->progress_ms >= w->peer->transport->write_ms;
-}
-
 void peer_writer_tick(struct peer_writer *w, uint64_t now_ms)
 {
     if (w->req == NULL) {
         return;
     }
-    if (has_stalled(w, now_ms)) {
+    if (queued(w) > 0 && net_http_has_progressed(w->req)) {
+        w->progress_ms = now_ms;
+    } else if (queued(w) > 0 && now_ms - w->progress_ms >= w->peer->transport->write_ms) {
         struct net_http_req *req = w->req;
         peer_writer_detach(w, false);
         net_http_abort(req);

@@ -1,10 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "service/lease_forward.h"
 
+#include "base/bytes.h"
 #include "lease/lessor.h"
 #include "service/internal.h"
 
-enum { RETRY_DELAY_MS = 50 };
+enum { RETRY_DELAY_MS = 50, CHECK_INTERVAL_MS = 200 };
+
+/* The context of a stream message: four numbers of 8 bytes. etcd requires that each is unique. */
+enum {
+    CONTEXT_KIND = 0,
+    CONTEXT_LEASE = 8,
+    CONTEXT_TOKEN = 16,
+    CONTEXT_SEQ = 24,
+    CONTEXT_BYTES = 32
+};
+enum stream_kind { STREAM_RENEW = 0x4c525100, STREAM_RENEWED, STREAM_NOT_FOUND };
 
 struct lease_forward {
     struct list_node node;
@@ -18,6 +29,9 @@ struct lease_forward {
     uint64_t deadline_ms; /* for all attempts; 0 before the first */
     struct env_timer timer;
     void *peer_request;
+    uint64_t leader;     /* the target of peer_request */
+    uint64_t token;      /* random; identifies the responses to its stream messages */
+    uint64_t stream_seq; /* number of stream messages */
     bool is_in_core;
     bool is_in_lookup;                    /* lease_ttl_lookup is in flight */
     struct service_lease leader_response; /* saved while the keys are read locally */
@@ -28,6 +42,8 @@ struct lease_forward {
 };
 
 static void attempt(struct lease_forward *fwd);
+static void check_request(struct lease_forward *fwd);
+static void send_over_stream(struct lease_forward *fwd);
 
 static struct env *env_of(const struct lease_forward *fwd)
 {
@@ -55,17 +71,37 @@ static void finish(struct lease_forward *fwd, int err, const struct service_leas
 static void on_timer(struct env_timer *t)
 {
     struct lease_forward *fwd = container_of(t, struct lease_forward, timer);
+    if (fwd->is_in_core || fwd->is_in_lookup) {
+        return; /* a response has arrived since the timer was started */
+    }
     if (fwd->auth_err != 0) {
         finish(fwd, fwd->auth_err, NULL);
+    } else if (fwd->peer_request != NULL) {
+        check_request(fwd);
     } else {
         attempt(fwd);
     }
 }
 
-static void retry_later(struct lease_forward *fwd)
+static void timer_start(struct lease_forward *fwd, uint64_t ms)
 {
     struct env_exec *exec = env_of(fwd)->exec;
-    exec->ops->timer_start(exec, &fwd->timer, RETRY_DELAY_MS);
+    exec->ops->timer_start(exec, &fwd->timer, ms);
+}
+
+static void retry_later(struct lease_forward *fwd)
+{
+    timer_start(fwd, RETRY_DELAY_MS);
+}
+
+static void cancel_peer_request(struct lease_forward *fwd)
+{
+    const struct service_peers *peers = fwd->service->o.peers;
+    if (fwd->peer_request != NULL) {
+        peers->cancel(peers->arg, fwd->peer_request);
+        fwd->service->lease_forwards_in_flight--;
+        fwd->peer_request = NULL;
+    }
 }
 
 /* ---- local execution ---- */
@@ -74,7 +110,10 @@ static void on_lookup_done(void *user, int err, const struct service_lease *resp
 {
     struct lease_forward *fwd = user;
     fwd->is_in_lookup = false;
-    if (err == 0 && fwd->leader_response.granted_ttl_s != 0) {
+    if (err == 0 && fwd->q.is_renewal) {
+        fwd->leader_response.ttl_s = response->granted_ttl_s;
+        response = &fwd->leader_response;
+    } else if (err == 0 && fwd->leader_response.granted_ttl_s != 0) {
         fwd->leader_response.keys = response->keys;
         response = &fwd->leader_response;
     }
@@ -118,24 +157,24 @@ static void submit_to_core(struct lease_forward *fwd)
     driver_submit(fwd->service->driver, &fwd->req);
 }
 
-static void on_keys_reply(struct core_request *r)
+static void on_barrier(struct core_request *r)
 {
     struct lease_forward *fwd = container_of(r, struct lease_forward, req);
     fwd->is_in_core = false;
-    if (r->err != 0 || fwd->on_done == NULL) {
+    if (r->err == ERR_RPC_LEADER_CHANGED && fwd->q.is_renewal && fwd->on_done != NULL) {
+        retry_later(fwd);
+    } else if (r->err != 0 || fwd->on_done == NULL) {
         finish(fwd, r->err, NULL);
     } else {
         lookup_locally(fwd, 0);
     }
 }
 
-/* After a read barrier, this member has the same keys as the leader, so the leader need not send
- * them. */
-static void fetch_local_keys(struct lease_forward *fwd, const struct service_lease *leader)
+/* After a read barrier, this member has the same leases and keys as the leader. */
+static void lookup_after_barrier(struct lease_forward *fwd)
 {
-    fwd->leader_response = *leader;
     core_request_init(&fwd->req, CORE_BARRIER);
-    fwd->req.on_reply = on_keys_reply;
+    fwd->req.on_reply = on_barrier;
     fwd->is_in_core = true;
     driver_submit(fwd->service->driver, &fwd->req);
 }
@@ -173,7 +212,8 @@ static void handle_leader_response(struct lease_forward *fwd, struct slice body)
     if (err != 0) {
         retry_later(fwd);
     } else if (fwd->q.wants_keys) {
-        fetch_local_keys(fwd, &l);
+        fwd->leader_response = l;
+        lookup_after_barrier(fwd);
     } else {
         finish(fwd, 0, &l);
     }
@@ -189,11 +229,114 @@ static void on_reply(void *user, const struct service_peer_response *r)
     } else if (r->err == 0 && r->status == 200) {
         handle_leader_response(fwd, r->body);
     } else {
+        send_over_stream(fwd);
         retry_later(fwd);
     }
 }
 
+/* ---- renewals over the Raft streams ---- */
+
+static void send_over_stream(struct lease_forward *fwd)
+{
+    const struct service_peers *peers = fwd->service->o.peers;
+    struct env_rand *rand = env_of(fwd)->rand;
+    if (!fwd->q.is_renewal) {
+        return;
+    }
+    if (fwd->stream_seq++ == 0) {
+        rand->ops->fill(rand, &fwd->token, sizeof(fwd->token));
+    }
+    struct raft_message m = {.type = RAFT_MSG_READ_INDEX,
+                             .to = fwd->leader,
+                             .from = core_member_id(fwd->service->core),
+                             .context.len = CONTEXT_BYTES};
+    store_be64(m.context.bytes + CONTEXT_KIND, STREAM_RENEW);
+    store_be64(m.context.bytes + CONTEXT_LEASE, (uint64_t)fwd->q.id);
+    store_be64(m.context.bytes + CONTEXT_TOKEN, fwd->token);
+    store_be64(m.context.bytes + CONTEXT_SEQ, fwd->stream_seq);
+    peers->send_message(peers->arg, &m);
+}
+
+struct stream_renewal {
+    struct core_renewal renewal;
+    struct service *service;
+    struct raft_message response;
+};
+
+/* Any other error gets no response. The sender repeats the message until its timeout. */
+static void on_stream_renewal_done(struct core_request *r)
+{
+    struct stream_renewal *sr = container_of(r, struct stream_renewal, renewal.req);
+    const struct service_peers *peers = sr->service->o.peers;
+    if (r->err == 0 || r->err == ERR_RPC_LEASE_NOT_FOUND) {
+        store_be64(sr->response.context.bytes + CONTEXT_KIND,
+                   r->err == 0 ? STREAM_RENEWED : STREAM_NOT_FOUND);
+        peers->send_message(peers->arg, &sr->response);
+    }
+    mem_free(sr);
+}
+
+static void on_stream_renewal(struct service *s, const struct raft_message *m)
+{
+    struct stream_renewal *sr = mem_zalloc(sizeof(*sr));
+    core_request_init(&sr->renewal.req, CORE_LEASE_RENEW);
+    sr->renewal.lease_id = (int64_t)load_be64(m->context.bytes + CONTEXT_LEASE);
+    sr->renewal.is_from_peer = sr->renewal.peer_catches_up = true;
+    sr->renewal.req.on_reply = on_stream_renewal_done;
+    sr->service = s;
+    sr->response = (struct raft_message){
+        .type = RAFT_MSG_READ_INDEX_RESP, .to = m->from, .from = m->to, .context = m->context};
+    driver_submit(s->driver, &sr->renewal.req);
+}
+
+static void on_stream_response(struct service *s, uint64_t token, bool is_renewed)
+{
+    LIST_FOREACH (&s->lease_forwards, n) {
+        struct lease_forward *fwd = LIST_ENTRY(n, struct lease_forward, node);
+        if (fwd->stream_seq == 0 || fwd->token != token || fwd->is_in_core) {
+            continue;
+        }
+        cancel_peer_request(fwd);
+        if (is_renewed) {
+            lookup_after_barrier(fwd);
+        } else {
+            finish(fwd, ERR_RPC_LEASE_NOT_FOUND, NULL);
+        }
+        return;
+    }
+}
+
+bool service_on_peer_message(struct service *s, const struct raft_message *m)
+{
+    uint64_t kind =
+        m->context.len == CONTEXT_BYTES ? load_be64(m->context.bytes + CONTEXT_KIND) : 0;
+    if (m->type == RAFT_MSG_READ_INDEX && kind == STREAM_RENEW) {
+        on_stream_renewal(s, m);
+    } else if (m->type == RAFT_MSG_READ_INDEX_RESP &&
+               (kind == STREAM_RENEWED || kind == STREAM_NOT_FOUND)) {
+        on_stream_response(s, load_be64(m->context.bytes + CONTEXT_TOKEN), kind == STREAM_RENEWED);
+    } else {
+        return false;
+    }
+    return true;
+}
+
 /* ---- forwarding to the leader ---- */
+
+/* A leader that has vanished closes no connection, so the request would wait for its timeout. */
+static void check_request(struct lease_forward *fwd)
+{
+    struct core_status st;
+    core_status(fwd->service->core, &st);
+    if ((st.leader != 0 && st.leader != fwd->leader) ||
+        env_mono_ms(env_of(fwd)) >= fwd->deadline_ms) {
+        cancel_peer_request(fwd);
+        attempt(fwd);
+    } else {
+        send_over_stream(fwd);
+        timer_start(fwd, CHECK_INTERVAL_MS);
+    }
+}
 
 static void send_to_leader(struct lease_forward *fwd, const struct strv *urls, uint64_t timeout_ms)
 {
@@ -216,6 +359,7 @@ static void send_to_leader(struct lease_forward *fwd, const struct strv *urls, u
     };
     fwd->service->lease_forwards_in_flight++;
     fwd->peer_request = peers->send(peers->arg, &q, on_reply, fwd);
+    timer_start(fwd, CHECK_INTERVAL_MS);
     buf_deinit(&body);
     buf_deinit(&inner);
 }
@@ -239,8 +383,7 @@ static void authorize_and_send(struct lease_forward *fwd, const struct strv *url
 {
     fwd->auth_err = check_permissions(fwd, now_ms);
     if (fwd->auth_err != 0) {
-        struct env_exec *exec = env_of(fwd)->exec;
-        exec->ops->timer_start(exec, &fwd->timer, 0);
+        timer_start(fwd, 0);
     } else {
         send_to_leader(fwd, urls, fwd->deadline_ms - now_ms);
     }
@@ -264,6 +407,7 @@ static void attempt(struct lease_forward *fwd)
                s->lease_forwards_in_flight >= LEASE_FORWARDS_MAX) {
         retry_later(fwd);
     } else {
+        fwd->leader = leader->id;
         authorize_and_send(fwd, &leader->peer_urls, now);
     }
 }
@@ -284,16 +428,6 @@ struct lease_forward *lease_forward_start(struct service *s, const struct lease_
     list_push_back(&s->lease_forwards, &fwd->node);
     attempt(fwd);
     return fwd;
-}
-
-static void cancel_peer_request(struct lease_forward *fwd)
-{
-    const struct service_peers *peers = fwd->service->o.peers;
-    if (fwd->peer_request != NULL) {
-        peers->cancel(peers->arg, fwd->peer_request);
-        fwd->service->lease_forwards_in_flight--;
-        fwd->peer_request = NULL;
-    }
 }
 
 void lease_forward_cancel(struct lease_forward *fwd)

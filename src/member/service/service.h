@@ -52,6 +52,8 @@ struct service_peers {
     void *(*send)(void *arg, const struct service_peer_request *request,
                   void (*on_reply)(void *user, const struct service_peer_response *r), void *user);
     void (*cancel)(void *arg, void *handle);
+    /* Sends a message over the Raft streams. It may be lost. */
+    void (*send_message)(void *arg, const struct raft_message *m);
     void *arg;
 };
 
@@ -173,6 +175,9 @@ struct service_lease {
     int64_t granted_ttl_s;
     struct rcbuf *keys; /* encoded as in LeaseTimeToLiveResponse; NULL unless requested */
 };
+/* Handles a lease renewal, or its result, that a peer sent over the Raft streams. Returns false if
+ * `m` is any other message. */
+bool service_on_peer_message(struct service *s, const struct raft_message *m);
 /* Renews a lease (/leases) or looks up its TTL (/leases/internal) on the leader. `l` is borrowed
  * during on_done, and valid only if `err` is 0. Errors include ERR_RPC_LEASE_NOT_FOUND,
  * ERR_RPC_NOT_PRIMARY_LESSOR, and ERR_TIMED_OUT if this member does not catch up. */

@@ -82,7 +82,7 @@ static void leave(struct net_channel *ch)
 
 static void close_with_error(struct net_channel *ch, int err, const char *reason)
 {
-    if (ch->close_reason == NULL) {
+    if (ch->close_err == 0) {
         ch->close_reason = reason;
         ch->close_err = err;
     }
@@ -163,7 +163,7 @@ static void timer_fire(struct env_timer *t)
         return;
     }
     if (!ch->is_up) {
-        close_with_error(ch, ERR_TIMED_OUT, "connection timed out");
+        close_with_error(ch, net_transport_timeout_err(&ch->transport), NULL);
         return;
     }
     rearm(ch);
@@ -386,6 +386,11 @@ void net_channel_destroy(struct net_channel *ch)
 struct grpc_client *net_channel_client(struct net_channel *ch)
 {
     return ch->client;
+}
+
+int net_channel_timeout_err(const struct net_channel *ch)
+{
+    return net_transport_timeout_err(&ch->transport);
 }
 
 bool net_channel_is_up(const struct net_channel *ch)

@@ -60,6 +60,8 @@ void net_channel_destroy(struct net_channel *ch);
 /* Returns the client for grpc_client_start and grpc_client_request, or NULL once the channel is
  * down. */
 struct grpc_client *net_channel_client(struct net_channel *ch);
+/* See net_transport_timeout_err. */
+int net_channel_timeout_err(const struct net_channel *ch);
 /* Returns whether the server has responded and the channel is not down yet. */
 bool net_channel_is_up(const struct net_channel *ch);
 /* Returns the expiry of the server's certificate in Unix seconds, or 0 if it presented none or

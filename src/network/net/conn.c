@@ -71,16 +71,6 @@ static void on_handshake_data(struct net_transport *transport, struct slice byte
     net_handshake_offload(container_of(transport, struct net_conn, transport), bytes);
 }
 
-static void on_dns_check(struct net_transport *transport)
-{
-    struct net_conn *c = container_of(transport, struct net_conn, transport);
-    if (c->listener->opts.address_has_name != NULL) {
-        net_handshake_check_dns(c);
-    } else {
-        net_transport_dns_check_done(transport, false);
-    }
-}
-
 static struct net_conn *conn_create(struct net_listener *l, struct env_conn *conn)
 {
     struct net_server *s = l->server;
@@ -148,6 +138,7 @@ static void count_bytes(struct net_conn *c)
 {
     c->server->stats.bytes_in += c->transport.bytes_in;
     c->server->stats.bytes_out += c->transport.bytes_out;
+    c->transport.counted_bytes += c->transport.bytes_in + c->transport.bytes_out;
     c->transport.bytes_in = c->transport.bytes_out = 0;
 }
 
@@ -480,7 +471,7 @@ static const struct net_transport_ops transport_ops = {
     .on_drain = on_drain,
     .on_closed = on_closed,
     .on_handshake_data = on_handshake_data,
-    .on_dns_check = on_dns_check,
+    .on_dns_check = net_handshake_check_dns,
 };
 
 /* ---- writing ---- */

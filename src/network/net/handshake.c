@@ -15,7 +15,7 @@
  * - I1: only one thread at a time uses a TLS object.
  * - I2: the server has not stopped while a handshake job is running.
  *
- * Thread: main; handshake_job_run on the network thread, lookup_run on the worker pool.
+ * Thread: main; handshake_job_run on the network thread.
  */
 #include "base/limits.h"
 #include "net/internal.h"
@@ -132,89 +132,26 @@ static void handshake_job_detach(struct net_conn *c)
     }
 }
 
-/* ---- reverse DNS lookups ---- */
+/* ---- DNS check of a peer's certificate ---- */
 
-struct net_lookup {
-    struct env_job job;
-    struct list_node node;     /* in server->lookups */
-    struct net_server *server; /* NULL: destroyed */
-    struct net_conn *conn;     /* NULL: closed */
-    bool (*has_name)(const char *address, const char *names, size_t names_len);
-    struct buf address;
-    struct buf names;
-    bool is_match;
-};
-
-static void lookup_free(struct net_lookup *l)
+static void on_name_checked(struct env_name_check *check, bool is_match)
 {
-    buf_deinit(&l->address);
-    buf_deinit(&l->names);
-    mem_free(l);
-}
-
-static void lookup_run(struct env_job *job)
-{
-    struct net_lookup *l = container_of(job, struct net_lookup, job);
-    l->is_match = l->has_name(buf_cstr(&l->address), (const char *)l->names.data, l->names.len);
-}
-
-static void lookup_next(struct net_server *s)
-{
-    if (s->lookup == NULL && !list_is_empty(&s->lookups)) {
-        s->lookup = LIST_ENTRY(list_first(&s->lookups), struct net_lookup, node);
-        list_remove(&s->lookup->node);
-        s->env->exec->ops->submit(s->env->exec, ENV_THREAD_WORKER, &s->lookup->job);
-    }
-}
-
-static void lookup_done(struct env_job *job)
-{
-    struct net_lookup *l = container_of(job, struct net_lookup, job);
-    struct net_conn *c = l->conn;
-    bool is_match = l->is_match;
-    if (l->server != NULL) {
-        l->server->lookup = NULL;
-        lookup_next(l->server);
-    }
-    lookup_free(l);
-    if (c == NULL) {
-        return;
-    }
+    struct net_conn *c = container_of(check, struct net_conn, name_check);
     bool is_rejected = !is_match && !c->transport.is_closing;
-    c->lookup = NULL;
     net_transport_dns_check_done(&c->transport, is_match);
     if (is_rejected) {
         net_handshake_reject(c, net_transport_tls_error(&c->transport));
     }
 }
 
-void net_handshake_check_dns(struct net_conn *c)
+void net_handshake_check_dns(struct net_transport *t, const char *ip, const struct strv *names)
 {
-    struct net_server *s = c->server;
-    struct net_lookup *l = mem_zalloc(sizeof(*l));
-    const char *address = "";
-    l->job = (struct env_job){.run = lookup_run, .done = lookup_done};
-    l->server = s;
-    l->conn = c;
-    l->has_name = c->listener->opts.address_has_name;
-    (void)c->transport.tls->ops->needs_dns_check(c->transport.tls, &address, &l->names);
-    buf_append_cstr(&l->address, address);
-    c->lookup = l;
-    list_push_back(&s->lookups, &l->node);
-    lookup_next(s);
-}
-
-static void lookup_detach(struct net_conn *c)
-{
-    struct net_lookup *l = c->lookup;
-    c->lookup = NULL;
-    if (l == NULL) {
-        return;
-    }
-    l->conn = NULL;
-    if (l != c->server->lookup) {
-        list_remove(&l->node);
-        lookup_free(l);
+    struct net_conn *c = container_of(t, struct net_conn, transport);
+    struct env_net *net = c->server->env->net;
+    c->name_check.on_done = on_name_checked;
+    if (net->ops->name_check_start == NULL ||
+        net->ops->name_check_start(net, ip, names, &c->name_check) != 0) {
+        on_name_checked(&c->name_check, false);
     }
 }
 
@@ -224,17 +161,12 @@ void net_handshakes_init(struct net_server *s)
 {
     list_init(&s->handshakes);
     list_init(&s->handshake_queue);
-    list_init(&s->lookups);
 }
 
 void net_handshakes_deinit(struct net_server *s)
 {
     ensure(list_is_empty(&s->handshakes) && list_is_empty(&s->handshake_queue) &&
            s->handshake_jobs == 0);
-    ensure(list_is_empty(&s->lookups));
-    if (s->lookup != NULL) {
-        s->lookup->server = NULL; /* lookup_done frees it */
-    }
 }
 
 void net_handshake_reject(struct net_conn *c, const char *reason)
@@ -284,5 +216,7 @@ void net_handshake_end(struct net_conn *c)
         c->server->handshake_count--;
     }
     handshake_job_detach(c);
-    lookup_detach(c);
+    if (c->name_check.state != NULL) {
+        c->server->env->net->ops->name_check_cancel(c->server->env->net, &c->name_check);
+    }
 }

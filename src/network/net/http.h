@@ -115,6 +115,8 @@ void net_http_begin(struct net_http_req *req, int status, const struct net_http_
 void net_http_write(struct net_http_req *req, struct slice bytes);
 /* Returns false if LIMIT_CONN_OUT_BYTES are queued, or less while response memory is scarce. on_writable then follows. */
 bool net_http_can_write(struct net_http_req *req);
+/* See net_transport_has_progressed. */
+bool net_http_has_progressed(struct net_http_req *req);
 /* Ends a streamed response and the request. Like net_http_respond, it may run the handler of a
  * pipelined request. */
 void net_http_finish(struct net_http_req *req);

@@ -193,7 +193,7 @@ static void timer_fire(struct env_timer *t)
 {
     struct net_http_client *c = container_of(t, struct net_http_client, timer);
     if (!c->is_up && !c->is_destroyed) {
-        close_with_error(c, ERR_TIMED_OUT);
+        close_with_error(c, net_http_client_timeout_err(c));
     }
 }
 
@@ -338,6 +338,7 @@ void net_http_client_begin(struct net_http_client *c, const char *method, const 
                            const struct h1_header *headers, size_t count, int64_t body_bytes)
 {
     struct buf absolute = BUF_INIT;
+    c->transport.progress_bytes = c->transport.bytes_in + c->transport.bytes_out;
     if (c->is_proxied) {
         buf_printf(&absolute, "http://%s%s", c->host, target);
         target = buf_cstr(&absolute);
@@ -379,6 +380,16 @@ bool net_http_client_can_begin(const struct net_http_client *c)
 {
     return c->is_open && !c->transport.is_closing && !h1_client_is_busy(c->h1) &&
            !h1_client_is_done(c->h1);
+}
+
+bool net_http_client_has_progressed(struct net_http_client *c)
+{
+    return c != NULL && net_transport_has_progressed(&c->transport);
+}
+
+int net_http_client_timeout_err(const struct net_http_client *c)
+{
+    return c == NULL ? ERR_TIMED_OUT : net_transport_timeout_err(&c->transport);
 }
 
 const char *net_http_client_tls_error(const struct net_http_client *c)

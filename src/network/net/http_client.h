@@ -72,6 +72,10 @@ bool net_http_client_can_write(struct net_http_client *c);
 /* Returns whether a request can start: none is in flight, and the connection is neither closing nor
  * closed. */
 bool net_http_client_can_begin(const struct net_http_client *c);
+/* See net_transport_has_progressed. Counts only the current request. `c` may be NULL. */
+bool net_http_client_has_progressed(struct net_http_client *c);
+/* See net_transport_timeout_err. `c` may be NULL. */
+int net_http_client_timeout_err(const struct net_http_client *c);
 /* Returns why TLS or the proxy tunnel failed, or "". Valid inside on_down. */
 const char *net_http_client_tls_error(const struct net_http_client *c);
 

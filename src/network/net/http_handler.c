@@ -399,6 +399,11 @@ bool net_http_can_write(struct net_http_req *req)
     return false;
 }
 
+bool net_http_has_progressed(struct net_http_req *req)
+{
+    return net_transport_has_progressed(&req->conn->transport);
+}
+
 void net_http_finish(struct net_http_req *req)
 {
     ensure(!req->is_finished && req->is_response_started);

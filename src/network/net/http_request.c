@@ -29,7 +29,7 @@ struct net_request_handle {
     struct net_exchange exchange;
     struct env_timer timer; /* attempt timeout; also triggers the next step */
     size_t url_index;
-    int err; /* result of the attempt; ERR_TIMED_OUT while it runs */
+    int err; /* result of the attempt, once it has ended */
 };
 
 static void timer_start(struct net_request_handle *a, uint64_t ms)
@@ -48,8 +48,10 @@ static void attempt_done(struct net_exchange *x, int err)
 
 static void attempt(struct net_request_handle *a)
 {
-    a->err = ERR_TIMED_OUT;
+    bool is_last = a->url_index + 1 == a->urls.count;
     a->exchange.url = a->urls.items[a->url_index];
+    /* A URL that drops packets must leave time for the next within the caller's own deadline. */
+    a->exchange.server.connect_timeout_ms = a->request.url_timeout_ms / (is_last ? 1 : 4);
     timer_start(a, a->request.url_timeout_ms);
     int err = net_exchange_send(&a->exchange);
     if (err != 0) {
@@ -72,6 +74,11 @@ static void timer_fire(struct env_timer *timer)
 {
     struct net_request_handle *a = container_of(timer, struct net_request_handle, timer);
     struct net_exchange *x = &a->exchange;
+    if (net_http_client_has_progressed(x->client)) {
+        timer_start(a, a->request.url_timeout_ms);
+        return;
+    }
+    a->err = x->client != NULL ? net_http_client_timeout_err(x->client) : a->err;
     net_exchange_cancel(x);
     if (a->err != 0 && a->url_index + 1 < a->urls.count) {
         a->url_index++;
@@ -106,7 +113,7 @@ struct net_request_handle *net_request_start(const struct net_request *r)
     buf_append_slice(&a->token, r->token);
     a->timer.fire = timer_fire;
     a->exchange = (struct net_exchange){
-        .server = {.env = r->env, .tls = r->tls, .connect_timeout_ms = r->url_timeout_ms},
+        .server = {.env = r->env, .tls = r->tls},
         .pool = r->pool,
         .method = r->method,
         .is_idempotent = r->is_idempotent,

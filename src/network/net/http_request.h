@@ -3,8 +3,8 @@
  * One HTTP request to another member, with failover across its peer URLs.
  *
  * Used for /members, /version, /leases, /members/promote and /members/hashkv (peer-protocol 2.13,
- * 6.2). The URLs are tried in order, each for at most url_timeout_ms, until one returns an
- * acceptable status. The response body is limited to LIMIT_HTTP_RESPONSE_BYTES.
+ * 6.2). The URLs are tried in order until one returns an acceptable status. Each has
+ * url_timeout_ms, which restarts while a large body is still moving. The response body is limited to LIMIT_HTTP_RESPONSE_BYTES.
  *
  * Each attempt is one exchange (net/http_exchange.h), which uses the pool only if it is idempotent.
  *
@@ -26,7 +26,7 @@ struct net_request_handle;
 
 struct net_response {
     /* 0, or the last attempt's error if all URLs failed: ERR_REJECTED for an unacceptable
-     * status, ERR_TIMED_OUT, ERR_TOO_LARGE for the body, or another error of the connection */
+     * status, a timeout, ERR_TOO_LARGE for the body, or another error of the connection */
     int err;
     int status;
     uint64_t cluster_id;   /* X-Etcd-Cluster-Id; 0: absent or invalid */

@@ -49,7 +49,7 @@ struct net_conn {
     /* in server->closing while its calls are canceled in batches */
     struct list_node closing_node;
     struct net_handshake_job *handshake_job; /* queued or running; it owns transport.tls */
-    struct net_lookup *lookup;               /* the handshake waits for this DNS lookup */
+    struct env_name_check name_check;        /* the handshake may wait for it */
     struct net_server *server;
     struct net_listener *listener;
     char *peer;
@@ -92,9 +92,7 @@ struct net_server {
     struct list handshakes;     /* oldest first */
     size_t handshake_count;
     struct list handshake_queue;
-    size_t handshake_jobs;     /* submitted to the network thread */
-    struct list lookups;       /* queued DNS lookups */
-    struct net_lookup *lookup; /* the running DNS lookup */
+    size_t handshake_jobs; /* submitted to the network thread */
     struct net_scratch scratch;
     struct net_server_stats stats;
     struct log_limit rejections;
@@ -168,14 +166,14 @@ bool net_conn_is_cross_site(const struct net_conn *c, struct slice origin, struc
 
 /* Initializes the server's handshake lists. */
 void net_handshakes_init(struct net_server *s);
-/* Detaches a running DNS lookup. All handshakes must have ended. */
+/* Asserts that all handshakes have ended. */
 void net_handshakes_deinit(struct net_server *s);
 /* Tracks a new handshake. At the limit, closes the oldest one. */
 void net_handshake_begin(struct net_conn *c);
 /* Stops tracking the handshake and detaches its jobs. Idempotent. */
 void net_handshake_end(struct net_conn *c);
-/* Queues the reverse DNS check. net_transport_dns_check_done follows. */
-void net_handshake_check_dns(struct net_conn *c);
+/* Implements net_transport_ops.on_dns_check for an accepted connection. */
+void net_handshake_check_dns(struct net_transport *t, const char *ip, const struct strv *names);
 /* Queues handshake bytes for the network thread. net_transport_handshake_done follows. */
 void net_handshake_offload(struct net_conn *c, struct slice bytes);
 /* Logs that the handshake is abandoned. The caller closes the connection. */

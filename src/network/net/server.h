@@ -54,10 +54,6 @@ struct net_listen_options {
     /* NULL: no TLS; with has_plain, the first byte decides */
     const struct net_tls_factory *tls;
     bool is_peer; /* logged as "peer endpoint"; exempt from largest-consumer eviction */
-    /* Reverse DNS check: returns whether `address` has one of `names`, a sequence of
-     * NUL-terminated strings. Runs on the worker pool, one call at a time, and may block. NULL:
-     * the check fails. */
-    bool (*address_has_name)(const char *address, const char *names, size_t names_len);
     const struct net_http_handler *handlers;
     size_t handler_count;
     /* Runs before the handler of every HTTP request (Host check, CORS preflight). Returns true if

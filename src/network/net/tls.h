@@ -12,6 +12,7 @@
 #define NET_TLS_H
 
 #include "base/buf.h"
+#include "base/strv.h"
 
 struct net_tls;
 
@@ -41,8 +42,8 @@ struct net_tls_ops {
     /* Server only: logs that the handshake has failed or is abandoned, at most once. */
     void (*reject)(struct net_tls *t, const char *reason);
     /* Server only: returns true if the handshake only needs a reverse DNS check that the address
-     * *host has one of `names` (NUL-terminated strings). May be NULL. */
-    bool (*needs_dns_check)(const struct net_tls *t, const char **host, struct buf *names);
+     * *host has one of `names`. May be NULL. */
+    bool (*needs_dns_check)(const struct net_tls *t, const char **host, struct strv *names);
     /* Reports the result of that check. After a match the object is ready, and the next feed, even
      * an empty one, processes buffered input. Otherwise it has failed. */
     void (*dns_check_done)(struct net_tls *t, bool is_match);

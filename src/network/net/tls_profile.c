@@ -101,7 +101,7 @@ static const char *error_text(const struct net_tls *t)
     return tls_conn_error(conn_of(t)->conn);
 }
 
-static bool needs_dns_check(const struct net_tls *t, const char **host, struct buf *names)
+static bool needs_dns_check(const struct net_tls *t, const char **host, struct strv *names)
 {
     return tls_conn_needs_dns_check(conn_of(t)->conn, host, names);
 }

@@ -14,6 +14,9 @@
 #include "http/output.h"
 #include "net/tls.h"
 
+/* More than a handshake and a small request. In 5 s, this takes 26 kbit/s. */
+enum { NET_PROGRESS_BYTES = 16 << 10 };
+
 struct net_transport;
 
 struct net_transport_ops {
@@ -27,9 +30,9 @@ struct net_transport_ops {
      * calls net_transport_handshake_done. It owns the TLS object until then, and must destroy it if
      * the transport closes first. NULL: the handshake runs inline. */
     void (*on_handshake_data)(struct net_transport *t, struct slice bytes);
-    /* The handshake needs a reverse DNS check (tls->ops->needs_dns_check) and waits for
-     * net_transport_dns_check_done. NULL: the check fails. */
-    void (*on_dns_check)(struct net_transport *t);
+    /* The handshake continues only if `ip` has one of `names`, which are borrowed. It waits for
+     * net_transport_dns_check_done. Required for accepted connections. */
+    void (*on_dns_check)(struct net_transport *t, const char *ip, const struct strv *names);
 };
 
 /* Scratch buffers that the transports of one event loop can share. */
@@ -51,8 +54,10 @@ struct net_transport {
     bool is_connected; /* at the TCP level */
     bool is_paused;
     bool is_closing;
-    uint64_t bytes_in;
+    uint64_t bytes_in; /* the owner may move these two to `counted_bytes` */
     uint64_t bytes_out;
+    uint64_t counted_bytes;
+    uint64_t progress_bytes; /* transferred when net_transport_has_progressed last returned true */
     size_t unread_tls_bytes; /* TLS responses that were queued behind a socket backlog */
 };
 
@@ -86,6 +91,13 @@ const char *net_transport_tls_error(const struct net_transport *t);
 void net_transport_write(struct net_transport *t, struct http_out *out);
 /* Returns the bytes that wait in the send queue (env_conn_ops.queued), or 0 after on_closed. */
 size_t net_transport_queued(const struct net_transport *t);
+/* Tells a slow transfer from a dead one. Returns true if NET_PROGRESS_BYTES were received from the
+ * peer or acknowledged by its kernel since this function last returned true. Call it when a timeout
+ * has passed, and restart the timeout on true. */
+bool net_transport_has_progressed(struct net_transport *t);
+/* Returns the error for a timeout at this moment. It names the stage: lookup, connect, handshake,
+ * or ERR_TIMED_OUT afterward. */
+int net_transport_timeout_err(const struct net_transport *t);
 /* Stops or resumes reading. */
 void net_transport_pause(struct net_transport *t, bool paused);
 /* Stops reading, flushes queued output for at most `flush_ms`, and closes. on_closed follows. */

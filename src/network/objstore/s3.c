@@ -84,12 +84,19 @@ static struct objstore_call *call_abandon(struct objstore_pending *p)
 
 static void on_timeout(struct objstore_pending *p)
 {
-    struct s3_store *s = container_of(p, struct s3_call, pending)->store;
+    struct s3_call *call = container_of(p, struct s3_call, pending);
+    struct s3_store *s = call->store;
+    if (net_http_client_has_progressed(call->http.client)) {
+        s->env->exec->ops->timer_start(s->env->exec, &p->timer, p->call->timeout_ms);
+        return;
+    }
+    int err = net_http_client_timeout_err(call->http.client);
     struct objstore_call *c = call_abandon(p);
     (void)objstore_result_fail(c, ERR_NET,
-                               "%s: the request to %s timed out; check the network and the "
-                               "endpoint (only backups are affected)",
-                               s->base.url, buf_cstr(&s->route));
+                               "%s: the request to %s %s%s; check the network and the endpoint "
+                               "(only backups are affected)",
+                               s->base.url, buf_cstr(&s->route),
+                               err == ERR_TIMED_OUT ? "" : "failed: ", err_text(err));
     c->on_done(c);
 }
 

@@ -73,9 +73,7 @@ void s3_fail_unreachable(struct s3_call *call, int err)
         &call->result, ERR_NET,
         "%s: cannot reach %s: %s; check the network and the endpoint (only backups are affected)",
         s->base.url, buf_cstr(&s->route),
-        call->http.tls_error[0] != '\0' ? call->http.tls_error
-        : err == ERR_NOT_FOUND          ? "no such host"
-                                        : err_text(err));
+        call->http.tls_error[0] != '\0' ? call->http.tls_error : err_text(err));
 }
 
 void s3_fail_rejected(struct s3_call *call, const struct s3_error *e)

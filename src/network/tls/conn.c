@@ -409,18 +409,17 @@ static int check_address(struct tls_conn *t, X509 *leaf)
     return err;
 }
 
-bool tls_conn_needs_dns_check(const struct tls_conn *t, const char **host, struct buf *names)
+bool tls_conn_needs_dns_check(const struct tls_conn *t, const char **host, struct strv *names)
 {
     X509 *leaf = t->awaits_dns_check ? SSL_get0_peer_certificate(t->ssl) : NULL;
     if (leaf == NULL) {
         return false;
     }
     *host = text_of(&t->host);
-    (void)tls_san_dns(leaf, "\n", "", names);
-    buf_append_byte(names, '\n');
-    for (size_t i = 0; i < names->len; i++) {
-        names->data[i] = names->data[i] == '\n' ? '\0' : names->data[i];
-    }
+    struct buf text = BUF_INIT;
+    (void)tls_san_dns(leaf, "\n", "", &text);
+    strv_split(names, buf_cstr(&text), '\n');
+    buf_deinit(&text);
     return true;
 }
 

@@ -52,9 +52,8 @@ void tls_conn_shutdown(struct tls_conn *t, struct buf *out);
 /* Returns whether the handshake and all checks have completed. */
 bool tls_conn_is_ready(const struct tls_conn *t);
 /* Returns true if the handshake only needs a reverse DNS check that the address *host has one of
- * `names`. These are appended as NUL-terminated strings and may be wildcards. The lookup blocks, so
- * the caller performs it. */
-bool tls_conn_needs_dns_check(const struct tls_conn *t, const char **host, struct buf *names);
+ * `names`. These are appended, and may be wildcards. The caller performs the lookups. */
+bool tls_conn_needs_dns_check(const struct tls_conn *t, const char **host, struct strv *names);
 /* Reports the result of that check. After a match the connection is ready, and the next feed
  * processes buffered input. Otherwise it fails. */
 void tls_conn_dns_check_done(struct tls_conn *t, bool is_match);

@@ -56,8 +56,9 @@ struct record {
 
 /* ---- lines ---- */
 
-static void put_lost(struct buf *out, uint64_t lines)
+static void put_lost(void *arg, struct buf *out, uint64_t lines)
 {
+    (void)arg;
     char when[LOG_TIME_BYTES];
     struct timespec now;
     ensure(clock_gettime(CLOCK_REALTIME, &now) == 0);

@@ -203,6 +203,7 @@ struct client_endpoint_state client_endpoint_at(const struct client *c, size_t i
     return (struct client_endpoint_state){
         .addr = l->endpoint.addr,
         .failure = l->failure.len == 0 ? "" : (const char *)l->failure.data,
+        .timeout_err = l->channel != NULL ? net_channel_timeout_err(l->channel) : ERR_TIMED_OUT,
         .is_up = is_up,
         .tls = c->conf.tls,
         .cert_expiry_s = is_up ? net_channel_peer_cert_expiry_s(l->channel) : 0,

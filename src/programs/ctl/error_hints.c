@@ -36,7 +36,7 @@ static const struct cause causes[] = {
     {"cannot assign requested address", "this machine has no usable source address or port",
      CHECK_NETWORK},
     {"no such file or directory", "the socket does not exist", START},
-    {": not found", "cannot resolve the host name",
+    {"DNS lookup", "cannot resolve the host name",
      "  Check the host name in --endpoints. To test name resolution, run `getent hosts NAME`.\n"},
     {": invalid argument", "invalid endpoint",
      "  Use HOST:PORT, http://HOST:PORT or https://HOST:PORT: --endpoints=127.0.0.1:2379\n"},

@@ -44,7 +44,8 @@ static void explain(struct ctl *c, const struct client *client, struct slice ser
     for (size_t i = 0; i < t->count; i++) {
         struct client_endpoint_state s = client_endpoint_at(client, i);
         /* A copy, because the client keeps reconnecting during a probe. */
-        list[i] = (struct error_hint_endpoint){s.addr, ctl_cstr(c, slice_cstr(s.failure)), s.is_up};
+        const char *failure = s.failure[0] != '\0' ? s.failure : err_text(s.timeout_err);
+        list[i] = (struct error_hint_endpoint){s.addr, ctl_cstr(c, slice_cstr(failure)), s.is_up};
         may_block = may_block && !s.is_up;
     }
     for (size_t i = 0; i < t->count && may_block; i++) {

@@ -181,6 +181,7 @@ static void open_plain_log(struct program *p)
     enum os_log_format format = choose_log_format(p);
     recreate_sink(p, format == OS_LOG_CONSOLE ? OS_LOG_JSON : format);
     (void)!os_log_sink_add(p->sink, "default");
+    os_log_sink_start_writers(p->sink);
     os_log_sink_install(p->sink, LOG_INFO);
 }
 
@@ -230,6 +231,7 @@ static int open_log(struct program *p)
         open_plain_log(p);
         return rc;
     }
+    os_log_sink_start_writers(p->sink);
     os_log_sink_install(p->sink, level);
     return rc;
 }

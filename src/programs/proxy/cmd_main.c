@@ -121,6 +121,7 @@ int proxy_main(int argc, char **argv)
     }
     os_log_sink_create(OS_LOG_JSON, &p.sink);
     if (os_log_sink_add(p.sink, "stderr") == 0) {
+        os_log_sink_start_writers(p.sink);
         os_log_sink_install(p.sink, LOG_INFO);
     }
     (void)os_fd_limit_raise();

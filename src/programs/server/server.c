@@ -134,7 +134,6 @@ const struct node_host server_host = {
                 .fd_limit = os_fd_limit_get,
                 .memory = process_memory},
     .append_errno = os_append_errno,
-    .address_has_name = os_address_has_name,
 };
 
 /* ---- lifecycle ---- */

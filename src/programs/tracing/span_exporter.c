@@ -10,15 +10,13 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "net/channel.h"
-#include "os/lookup.h"
 #include "tracing/otlp.h"
 #include "tracing/span_queue.h"
 
 enum {
     BATCH_BYTES = 256 << 10,
     BATCH_DELAY_MS = 200, /* before a smaller batch is sent */
-    LOOKUP_POLL_MS = 10,
-    TIMEOUT_MS = 10000, /* for a lookup, for connecting, and for an export */
+    TIMEOUT_MS = 10000,   /* for connecting, and for an export */
     RETRY_FIRST_MS = 1000,
     RETRY_MAX_MS = 30000,
     WARNING_INTERVAL_MS = 60000,
@@ -34,8 +32,6 @@ struct span_exporter {
     struct span_counts counts;
     struct env_timer timer;
 
-    struct os_lookup *lookup;
-    uint64_t lookup_deadline_ms;
     struct net_channel *channel;
     bool must_close;   /* the channel is no longer usable */
     bool has_exported; /* on this channel */
@@ -181,12 +177,12 @@ static void on_down(void *arg, int err, const char *text)
     retire_channel(arg, text);
 }
 
-static void channel_open(struct span_exporter *e, const char *address)
+static void channel_open(struct span_exporter *e)
 {
     static const struct net_channel_events events = {.on_up = on_up, .on_down = on_down};
     const struct net_channel_options o = {
         .env = e->env,
-        .addr = address,
+        .addr = e->config->address,
         .authority = is_unix_socket(e) ? "localhost" : e->config->address,
         .connect_timeout_ms = TIMEOUT_MS,
         .recv_bytes_max = RESPONSE_BYTES_MAX,
@@ -197,7 +193,8 @@ static void channel_open(struct span_exporter *e, const char *address)
     ensure(e->channel == NULL); /* E1 */
     int err = net_channel_open(&o, &e->channel);
     if (err != 0) {
-        fail(e, slice_cstr(err_text(err)));
+        fail(e, slice_cstr(err == ERR_INVALID ? "the address is not of the form host:port"
+                                              : err_text(err)));
     }
 }
 
@@ -207,30 +204,6 @@ static void channel_close(struct span_exporter *e)
     e->channel = NULL;
     e->must_close = false;
     e->has_exported = false;
-}
-
-/* A lookup that has timed out keeps running, and the next attempt waits for it (E1). */
-static void resolve_and_connect(struct span_exporter *e, uint64_t now_ms)
-{
-    struct buf address = BUF_INIT;
-    if (e->lookup == NULL) {
-        e->lookup = os_lookup_open(e->config->address);
-        e->lookup_deadline_ms = now_ms + TIMEOUT_MS;
-    }
-    int err = os_lookup_poll(e->lookup, &address);
-    if (err != ERR_AGAIN) {
-        os_lookup_close(e->lookup);
-        e->lookup = NULL;
-    }
-    if (err == 0) {
-        channel_open(e, buf_cstr(&address));
-    } else if (err == ERR_AGAIN && now_ms < e->lookup_deadline_ms) {
-        schedule(e, LOOKUP_POLL_MS);
-    } else {
-        fail(e, err == ERR_INVALID ? SLICE_LIT("the address is not of the form host:port")
-                                   : SLICE_LIT("cannot resolve the host name"));
-    }
-    buf_deinit(&address);
 }
 
 /* ---- timers ---- */
@@ -264,10 +237,8 @@ static void on_timer(struct env_timer *t)
         return;
     } else if (now_ms < e->retry_at_ms) {
         schedule(e, e->retry_at_ms - now_ms);
-    } else if (e->channel == NULL && is_unix_socket(e)) {
-        channel_open(e, e->config->address);
     } else if (e->channel == NULL) {
-        resolve_and_connect(e, now_ms);
+        channel_open(e);
     } else if (!net_channel_is_up(e->channel)) {
         return; /* on_up or on_down follows */
     } else if (grpc_client_can_start(net_channel_client(e->channel))) {
@@ -293,7 +264,6 @@ struct span_exporter *span_exporter_create(struct env *env, const struct tracing
 void span_exporter_destroy(struct span_exporter *e)
 {
     ensure(e->channel == NULL && !e->timer.is_active && !e->stop_timer.is_active);
-    os_lookup_close(e->lookup);
     span_queue_deinit(&e->queue);
     mem_free(e);
 }

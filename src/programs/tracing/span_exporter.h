@@ -8,7 +8,7 @@
  * connection and backs off.
  *
  * Invariants:
- * - E1 At most one lookup, one connection and one export exist at a time.
+ * - E1 At most one connection and one export exist at a time.
  * - E2 Every span is queued, in flight, or counted in exactly one field of span_counts.
  *
  * Thread: main.

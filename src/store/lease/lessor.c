@@ -48,6 +48,7 @@ struct lessor {
     struct heap by_checkpoint;
     uint64_t checkpoint_seq; /* number of checkpoints issued, plus 1 */
     bool is_primary;
+    uint64_t credit_ms; /* all times in here are behind the caller's clock by this much */
 
     /* State of a promotion until all leases have been restarted. */
     struct lease *next_to_restart; /* NULL = done */
@@ -290,7 +291,7 @@ void lessor_promote(struct lessor *l, uint64_t now_ms, uint64_t extend_ms)
     assert_thread(THREAD_MAIN);
     clear_all_timers(l);
     l->is_primary = true;
-    l->promoted_ms = now_ms;
+    l->promoted_ms = now_ms - l->credit_ms;
     l->extend_ms = extend_ms;
     l->next_to_restart =
         list_is_empty(&l->all) ? NULL : LIST_ENTRY(list_first(&l->all), struct lease, node);
@@ -304,6 +305,11 @@ void lessor_demote(struct lessor *l)
     clear_all_timers(l);
 }
 
+void lessor_credit(struct lessor *l, uint64_t ms)
+{
+    l->credit_ms += ms;
+}
+
 bool lessor_is_primary(const struct lessor *l)
 {
     return l->is_primary;
@@ -313,6 +319,7 @@ int lessor_renew(struct lessor *l, int64_t id, uint64_t now_ms, int64_t *out_ttl
                  uint64_t *checkpoint_seq)
 {
     uint64_t cleared_seq = *checkpoint_seq;
+    now_ms -= l->credit_ms;
     assert_thread(THREAD_MAIN);
     *checkpoint_seq = 0;
     if (!l->is_primary) {
@@ -343,6 +350,7 @@ size_t lessor_expired(struct lessor *l, uint64_t now_ms, int64_t *out_ids, size_
     struct heap *h = &l->by_expiry;
     size_t n = 0;
     ensure(h->len == 0 || l->is_primary);
+    now_ms -= l->credit_ms;
     max = max < LEASE_EXPIRED_MAX ? max : LEASE_EXPIRED_MAX;
     while (n < max && h->len > 0 && h->slots[0].key <= now_ms) {
         struct lease *lease = container_of(h->slots[0].node, struct lease, in_expiry);
@@ -354,7 +362,7 @@ size_t lessor_expired(struct lessor *l, uint64_t now_ms, int64_t *out_ids, size_
 
 uint64_t lessor_next_expiry_ms(const struct lessor *l)
 {
-    return l->by_expiry.len == 0 ? NEVER : l->by_expiry.slots[0].key;
+    return l->by_expiry.len == 0 ? NEVER : l->by_expiry.slots[0].key + l->credit_ms;
 }
 
 size_t lessor_checkpoints(struct lessor *l, uint64_t now_ms, struct lease_checkpoint *out,
@@ -363,6 +371,7 @@ size_t lessor_checkpoints(struct lessor *l, uint64_t now_ms, struct lease_checkp
     struct heap *h = &l->by_checkpoint;
     size_t n = 0;
     ensure(h->len == 0 || l->is_primary);
+    now_ms -= l->credit_ms;
     while (n < max && h->len > 0 && h->slots[0].key <= now_ms) {
         struct lease *lease = container_of(h->slots[0].node, struct lease, in_checkpoint);
         /* Always reschedule, because this checkpoint may be skipped or its proposal lost. */
@@ -410,8 +419,8 @@ int lessor_grant(struct lessor *l, int64_t id, int64_t ttl_s, uint64_t now_ms, i
         return ERR_RPC_LEASE_EXISTS;
     }
     struct lease *lease = lease_add(l, id, ttl_s, 0);
-    lease_start(l, lease, now_ms);
-    checkpoint_schedule(l, lease, now_ms);
+    lease_start(l, lease, now_ms - l->credit_ms);
+    checkpoint_schedule(l, lease, now_ms - l->credit_ms);
     row_put(l, lease);
     ttl_count(l, lease->ttl_s);
     *out_ttl_s = lease->ttl_s;
@@ -469,7 +478,7 @@ void lessor_checkpoint(struct lessor *l, int64_t id, int64_t remaining_ttl_s, bo
     if (is_persisted) {
         row_put(l, lease);
     }
-    checkpoint_schedule(l, lease, now_ms);
+    checkpoint_schedule(l, lease, now_ms - l->credit_ms);
 }
 
 /* ---- keys ---- */
@@ -534,7 +543,7 @@ int lessor_info(const struct lessor *l, int64_t id, uint64_t now_ms, struct leas
     }
     int64_t expires_in_s = lease->ttl_s;
     if (lease->expiry_ms != NEVER) {
-        expires_in_s = ((int64_t)lease->expiry_ms - (int64_t)now_ms) / MS_PER_S;
+        expires_in_s = ((int64_t)(lease->expiry_ms + l->credit_ms) - (int64_t)now_ms) / MS_PER_S;
     }
     *out = (struct lease_info){id, lease->ttl_s, lease->remaining_ttl_s, expires_in_s};
     return 0;

@@ -112,6 +112,9 @@ bool lessor_promote_step(struct lessor *l);
 void lessor_promote(struct lessor *l, uint64_t now_ms, uint64_t extend_ms);
 /* Ends the primary role and clears all expiry times. */
 void lessor_demote(struct lessor *l);
+/* Postpones all expiries and checkpoints by `ms`, which have passed since the last call with a
+ * time. Takes constant time. */
+void lessor_credit(struct lessor *l, uint64_t ms);
 /* Returns true between lessor_promote() and lessor_demote(). */
 bool lessor_is_primary(const struct lessor *l);
 
@@ -167,7 +170,7 @@ struct lease_ttls {
 /* Returns the TTL histogram, which the lessor owns. */
 const struct lease_ttls *lessor_ttls(const struct lessor *l);
 struct lease_time {
-    uint64_t expiry_ms; /* UINT64_MAX = none */
+    uint64_t expiry_ms; /* for ordering only; UINT64_MAX = none */
     int64_t id;
 };
 /* Copies the ID and expiry of every lease, unordered, to `out`, which must hold lessor_count()

@@ -133,6 +133,12 @@ void net_channel_destroy(struct net_channel *ch)
     ch->is_destroyed = true;
 }
 
+int net_channel_timeout_err(const struct net_channel *ch)
+{
+    (void)ch;
+    return ERR_CONNECT_TIMED_OUT;
+}
+
 int64_t net_channel_peer_cert_expiry_s(const struct net_channel *ch)
 {
     return ch->is_destroyed ? 0 : 7;

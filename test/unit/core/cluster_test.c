@@ -351,8 +351,8 @@ static void disk_stall_of_an_idle_leader_transfers_leadership(void **state)
     cf_check_equal(&f);
     cf_run(&f, 200); /* a tick */
     assert_int_equal(core_disk_stall_ms(driver_core(f.members[leader].driver)), 0);
-    /* Only the new term's empty entry and the put: the probe appended nothing. */
-    assert_int_equal(cf_status(&f, leader).applied, before + 2);
+    /* The trial of the other disks, the new term's entry and the put. The probe appended nothing. */
+    assert_int_equal(cf_status(&f, leader).applied, before + 3);
 }
 
 /* A suspended or migrated machine cannot tell how long the disk took. */

@@ -144,6 +144,22 @@ static void only_the_leader_expires_leases(void **state)
     }
 }
 
+static void a_pause_does_not_count_against_a_lease(void **state)
+{
+    (void)state;
+    start(1);
+    assert_int_equal(grant(0, ID, 5), 0);
+    assert_int_equal(put(0, "a", ID), 0);
+    cf_run(&f, 2000);
+    sim_host_pause(f.members[0].host, true);
+    cf_run(&f, 60000);
+    sim_host_pause(f.members[0].host, false);
+    cf_run(&f, 2500);
+    assert_true(has_key(0, "a"));
+    cf_run(&f, 1500);
+    assert_false(has_key(0, "a"));
+}
+
 static void renewed_lease_does_not_expire(void **state)
 {
     (void)state;
@@ -425,6 +441,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(lease_expires_on_a_single_member),
         TEST(only_the_leader_expires_leases),
+        TEST(a_pause_does_not_count_against_a_lease),
         TEST(renewed_lease_does_not_expire),
         TEST(follower_rejects_a_forwarded_renewal),
         TEST(a_renewal_waits_for_the_revocation),

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "core/internal.h"
 #include "cluster_fixture.h"
 
 static struct cluster_fixture f;
@@ -105,6 +106,24 @@ static void priority_zero_hands_leadership_on_at_once(void **state)
     }
 }
 
+static void a_shared_problem_causes_no_transfer(void **state)
+{
+    (void)state;
+    start(1, 1, 1, 1);
+    unsigned leader = cf_wait_leader(&f);
+    uint64_t term = core_term(driver_core(f.members[leader].driver));
+    for (unsigned k = 1; k <= 3; k++) {
+        struct core_integrity *x = &driver_core(f.members[(leader + k) % 3].driver)->integrity;
+        x->is_wal_corrupt = x->has_wal_failure = true;
+        cf_run(&f, 500);
+    }
+    cf_run(&f, 10000);
+    assert_int_equal(core_term(driver_core(f.members[leader].driver)), term);
+    driver_core(f.members[(leader + 1) % 3].driver)->integrity.is_wal_corrupt = false;
+    cf_run(&f, 1000);
+    assert_int_equal(cf_leader(&f), (leader + 1) % 3);
+}
+
 static void priority_zero_leads_if_no_other_member_can(void **state)
 {
     (void)state;
@@ -169,6 +188,7 @@ int main(void)
         cmocka_unit_test_teardown(a_flapping_member_returns_once_per_minute, teardown),
         cmocka_unit_test_teardown(a_member_that_keeps_disconnecting_is_not_preferred, teardown),
         cmocka_unit_test_teardown(priority_zero_hands_leadership_on_at_once, teardown),
+        cmocka_unit_test_teardown(a_shared_problem_causes_no_transfer, teardown),
         cmocka_unit_test_teardown(priority_zero_leads_if_no_other_member_can, teardown),
         cmocka_unit_test_teardown(a_stopping_member_is_not_preferred, teardown),
         cmocka_unit_test_teardown(a_member_that_reaches_fewer_voters_is_not_preferred, teardown),

@@ -190,7 +190,7 @@ static int net_connect(struct env_net *n, const char *addr, uint64_t timeout_ms,
     return 0;
 }
 
-static const struct env_net_ops net_ops = {net_listen, net_connect};
+static const struct env_net_ops net_ops = {.listen = net_listen, .connect = net_connect};
 
 /* ---- event loop ---- */
 

@@ -639,30 +639,39 @@ static void handshake_job_outlives_its_connection(void **state)
 
 /* ---- DNS checks ---- */
 
-static struct {
-    int calls;
-    bool result;
-    char address[64], names[64];
-} resolver;
+static struct env_name_check *running_check;
 
-static bool has_name(const char *address, const char *names, size_t len)
+static int check_start(struct env_net *n, const char *ip, const struct strv *names,
+                       struct env_name_check *check)
 {
-    resolver.calls++;
-    snprintf(resolver.address, sizeof(resolver.address), "%s", address);
-    memcpy(resolver.names, names, len < 64 ? len : 64);
-    return resolver.result;
+    (void)n;
+    assert_string_equal(ip, "127.0.0.1");
+    assert_int_equal(names->count, 2);
+    assert_true(strv_contains(names, "a.example") && strv_contains(names, "*.b"));
+    assert_null(running_check);
+    check->state = running_check = check;
+    return 0;
+}
+
+static void check_end(struct env_net *n, struct env_name_check *check)
+{
+    (void)n;
+    assert_ptr_equal(check, running_check);
+    check->state = running_check = NULL;
 }
 
 static void listen_with_name_check(struct bed *b, struct tls_fixture *s)
 {
+    static struct env_net_ops ops;
     bed_make(b, NULL, true, NET_ACCEPT_GRPC);
+    ops =
+        (struct env_net_ops){b->f->net.ops->listen, b->f->net.ops->connect, check_start, check_end};
+    b->f->net.ops = &ops;
     net_listener_close(b->l);
     mem_free(b->f->listener);
     b->f->listener = NULL;
-    struct net_listen_options lo = {.accept = NET_ACCEPT_GRPC,
-                                    .tls = &s->listen.factory,
-                                    .is_peer = true,
-                                    .address_has_name = has_name};
+    struct net_listen_options lo = {
+        .accept = NET_ACCEPT_GRPC, .tls = &s->listen.factory, .is_peer = true};
     assert_int_equal(net_server_listen(b->net, "127.0.0.1:0", &lo, &b->l), 0);
 }
 
@@ -671,20 +680,20 @@ static void peer_address_is_checked_against_dns_names(void **state)
     (void)state;
     struct tls_fixture s;
     struct bed b;
-    struct chan c, d;
+    struct chan c;
     struct call_result a;
     tls_fixture_init(&s, "DNS:a.example,DNS:*.b");
     s.listen.checks_address = s.listen.is_peer = true;
     for (int yes = 0; yes < 2; yes++) {
-        memset(&resolver, 0, sizeof(resolver));
-        resolver.result = yes == 1;
         listen_with_name_check(&b, &s);
         chan_open(&c, &b, &s.dial.factory);
         send_request(&c, "/t.S/Who", SLICE_LIT("x"), &a);
         fake_env_settle(b.f);
-        assert_int_equal(resolver.calls, 1);
-        assert_string_equal(resolver.address, "127.0.0.1");
-        assert_memory_equal(resolver.names, "a.example\0*.b\0", 14);
+        struct env_name_check *check = running_check;
+        assert_false(a.is_done);
+        check_end(NULL, check);
+        check->on_done(check, yes == 1);
+        fake_env_settle(b.f);
         assert_true(a.is_done);
         assert_int_equal(c.ups, yes);
         if (yes == 1) {
@@ -700,31 +709,16 @@ static void peer_address_is_checked_against_dns_names(void **state)
         net_channel_destroy(c.ch);
         bed_free(&b);
     }
-    /* Lookups run one at a time. Connections may close while their lookup is running or queued. */
-    memset(&resolver, 0, sizeof(resolver));
+    /* The server stops before a check completes. */
     listen_with_name_check(&b, &s);
-    b.f->is_worker_held[ENV_THREAD_WORKER] = true;
-    chan_open(&c, &b, &s.dial.factory);
-    chan_open(&d, &b, &s.dial.factory);
-    fake_env_settle(b.f);
-    assert_ptr_equal(list_first(&b.f->jobs[ENV_THREAD_WORKER])->next,
-                     &b.f->jobs[ENV_THREAD_WORKER].head);
-    net_channel_destroy(c.ch);
-    net_channel_destroy(d.ch);
-    fake_env_settle(b.f);
-    b.f->is_worker_held[ENV_THREAD_WORKER] = false;
-    fake_env_settle(b.f); /* a waiting connection is not read, so its lookup still runs */
-    assert_int_equal(resolver.calls, 2);
-    /* The server stops before a lookup completes. */
-    b.f->is_worker_held[ENV_THREAD_WORKER] = true;
     chan_open(&c, &b, &s.dial.factory);
     fake_env_settle(b.f);
+    assert_non_null(running_check);
     net_channel_destroy(c.ch);
     net_server_stop(b.net, 0, bed_on_stopped, &b);
     fake_env_advance(b.f, 1000);
-    b.f->is_worker_held[ENV_THREAD_WORKER] = false;
     bed_free(&b);
-    assert_int_equal(resolver.calls, 3);
+    assert_null(running_check);
     tls_fixture_deinit(&s);
 }
 

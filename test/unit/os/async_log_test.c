@@ -24,8 +24,9 @@
 
 enum { LINES = 20000 };
 
-static void put_lost(struct buf *out, uint64_t lines)
+static void put_lost(void *arg, struct buf *out, uint64_t lines)
 {
+    (void)arg;
     buf_printf(out, "lost %llu\n", (unsigned long long)lines);
 }
 

@@ -54,23 +54,6 @@ static void limits_and_names_are_plausible(void **state)
     assert_true(err == 0 || err == ERR_NOT_FOUND);
 }
 
-/* Relies only on localhost, which every machine resolves. Names that do not resolve do not
- * match. */
-static void matches_address_against_dns_names(void **state)
-{
-    (void)state;
-    static const char local[] = "nowhere.invalid\0localhost";
-    static const char other[] = "nowhere.invalid\0*.nowhere.invalid";
-    assert_true(os_address_has_name("127.0.0.1", local, sizeof(local)));
-    assert_false(os_address_has_name("127.0.0.1", other, sizeof(other)));
-    assert_false(os_address_has_name("no address", local, sizeof(local)));
-    assert_false(os_address_has_name("@", local, sizeof(local)));
-    assert_false(os_address_has_name("127.0.0.1", "", 0));
-    /* missing NUL terminator */
-    assert_false(os_address_has_name("127.0.0.1", "localhost", 9));
-    assert_false(os_address_has_name("192.0.2.1", local, sizeof(local)));
-}
-
 static int find_var(void *arg, const char *name, const char *value)
 {
     if (strcmp(name, "CAIRN_TEST_X") == 0) {
@@ -369,7 +352,6 @@ int os_host_tests(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(usage_is_plausible),
         cmocka_unit_test(limits_and_names_are_plausible),
-        cmocka_unit_test(matches_address_against_dns_names),
         cmocka_unit_test(iterates_over_environment),
         cmocka_unit_test(resolves_host_names),
         cmocka_unit_test(notifies_systemd),

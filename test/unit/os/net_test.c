@@ -355,6 +355,60 @@ static void a_host_name_is_resolved(void **state)
                         listener->ops->local_name(listener));
 }
 
+static void addresses_alternate_between_families(void **state)
+{
+    (void)state;
+    static const char *const rows[][3] = {
+        {"::1 ::2 ::3 1.0.0.1 1.0.0.2", "", "::1 1.0.0.1 ::2 1.0.0.2 ::3"},
+        {"::1 ::2 1.0.0.1 1.0.0.2", "1.0.0.2", "1.0.0.2 ::1 1.0.0.1 ::2"},
+        {"1.0.0.1 1.0.0.1 1.0.0.2", "1.0.0.9", "1.0.0.1 1.0.0.2"},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        struct strv ips = {0}, ordered = {0};
+        struct buf text = BUF_INIT;
+        strv_split(&ips, rows[i][0], ' ');
+        os_ips_order(&ips, rows[i][1], &ordered);
+        strv_join(&text, &ordered, " ");
+        assert_string_equal(buf_cstr(&text), rows[i][2]);
+        buf_deinit(&text);
+        strv_deinit(&ordered);
+        strv_deinit(&ips);
+    }
+}
+
+static bool was_name_match;
+
+static void on_name_checked(struct env_name_check *check, bool is_match)
+{
+    (void)check;
+    was_name_match = is_match;
+    os_loop_stop(env);
+}
+
+static bool has_name(const char *ip, const char *list)
+{
+    struct env_name_check check = {.on_done = on_name_checked};
+    struct strv names = {0};
+    strv_split(&names, list, ' ');
+    assert_int_equal(env->net->ops->name_check_start(env->net, ip, &names, &check), 0);
+    strv_deinit(&names);
+    os_loop_run(env);
+    assert_null(check.state);
+    return was_name_match;
+}
+
+/* Relies only on localhost, which every machine resolves. */
+static void addresses_are_checked_against_names(void **state)
+{
+    (void)state;
+    assert_true(has_name("127.0.0.1", "nowhere.invalid localhost"));
+    assert_false(has_name("127.0.0.1", "nowhere.invalid *.nowhere.invalid ocalhost *.localhost"));
+    assert_false(has_name("no address", "localhost"));
+    assert_false(has_name("@", "localhost"));
+    assert_false(has_name("127.0.0.1", ""));
+    assert_false(has_name("192.0.2.1", "localhost"));
+}
+
 static void wildcard_listener_accepts_ipv4(void **state)
 {
     (void)state;
@@ -564,7 +618,7 @@ static void connect_times_out(void **state)
     snprintf(addr, sizeof(addr), "127.0.0.1:%u", ntohs(in.sin_port));
     connect_to(addr, 50);
     run_until_closes(1);
-    assert_int_equal(client.close_err, ERR_TIMED_OUT);
+    assert_int_equal(client.close_err, ERR_CONNECT_TIMED_OUT);
     for (int i = 0; i < 4; i++) {
         close(fill[i]);
     }
@@ -749,6 +803,8 @@ int os_net_tests(void)
         cmocka_unit_test_setup_teardown(echo_over_localhost, setup, teardown),
         cmocka_unit_test_setup_teardown(echo_over_unix, setup, teardown),
         cmocka_unit_test_setup_teardown(a_host_name_is_resolved, setup, teardown),
+        cmocka_unit_test(addresses_alternate_between_families),
+        cmocka_unit_test_setup_teardown(addresses_are_checked_against_names, setup, teardown),
         cmocka_unit_test_setup_teardown(wildcard_listener_accepts_ipv4, setup, teardown),
         cmocka_unit_test_setup_teardown(connects_from_source_address, setup, teardown),
         cmocka_unit_test_setup_teardown(a_source_of_another_family_is_not_used, setup, teardown),

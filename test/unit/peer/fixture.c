@@ -137,6 +137,13 @@ static const struct peer_endpoints handlers = {
 
 /* ---- raw connections ---- */
 
+void fixture_slow_link(struct peer_fixture *b)
+{
+    const struct sim_net_options o = {
+        .latency_min_ns = 250000000, .latency_max_ns = 250000000, .window_bytes = 2048};
+    sim_net_options_set(b->sim, &o);
+}
+
 static void raw_on_data(void *arg, struct slice bytes)
 {
     buf_append_slice(&((struct raw_conn *)arg)->got, bytes);

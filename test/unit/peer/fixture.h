@@ -14,6 +14,10 @@
 
 enum { RAW_MAX = 512 };
 
+struct peer_fixture;
+/* Limits all links to 8 KiB/s. */
+void fixture_slow_link(struct peer_fixture *b);
+
 /* One raw connection, dialed or accepted. */
 struct raw_conn {
     struct env_conn *conn;

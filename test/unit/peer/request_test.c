@@ -227,7 +227,7 @@ static void interrupted_snapshot_leaves_no_file(void **state)
     peer_request_text(&text, "POST", "/raft/snapshot", "Content-Length: 90000000\r\n");
     raw_request(b, &r, buf_cstr(&text));
     raw_send_bytes(b, &r, buf_slice(&body));
-    sim_advance_ms(b->sim, 7000);
+    sim_advance_ms(b->sim, 32000);
     assert_true(raw_has(&r, "failed to save KV snapshot (i/o timeout)"));
     raw_close(&r);
     assert_int_equal(files(b), 0);
@@ -310,6 +310,26 @@ static void snapshot_send(struct peer_fixture *b, uint64_t bytes)
                               .release = db_release,
                               .arg = b};
     peer_send_snapshot(b->t, &s);
+}
+
+/* 2 MB take 250 s, and the sender's queue drains only every 60 s. */
+static void slow_snapshot_is_sent_once(void **state)
+{
+    struct peer_fixture *b = *state;
+    struct strv urls = {NULL, 0};
+    strv_add(&urls, SLICE_LIT("http://them:2380"));
+    peer_remote_add(b->t, 2, &urls);
+    strv_deinit(&urls);
+    fixture_slow_link(b);
+    snapshot_send(b, 2000000);
+    sim_advance_ms(b->sim, 280000);
+    assert_true(raw_has(&b->accepted[0], "\r\n0\r\n\r\n"));
+    assert_int_equal(b->snapshots_failed, 0);
+    snapshot_send(b, 2000000);
+    sim_advance_ms(b->sim, 5000);
+    b->accepted[1].conn->ops->read_pause(b->accepted[1].conn);
+    sim_advance_ms(b->sim, 32000);
+    assert_int_equal(b->snapshots_failed, 1);
 }
 
 static void snapshot_send_reports_its_outcome(void **state)
@@ -563,13 +583,21 @@ static void outgoing_request_tries_each_url(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        CASE(posted_messages_are_validated),   CASE(total_body_size_is_limited),
-        CASE(unknown_senders_become_remotes),  CASE(received_snapshot_is_saved),
-        CASE(invalid_snapshot_is_rejected),    CASE(interrupted_snapshot_leaves_no_file),
-        CASE(slow_disk_applies_backpressure),  CASE(snapshot_send_reports_its_outcome),
-        CASE(synchronous_endpoints_respond),   CASE(stopping_member_rejects_renewals_with_503),
-        CASE(asynchronous_endpoints_respond),  CASE(endpoints_survive_aborted_requests),
-        CASE(outgoing_request_tries_each_url), CASE(snapshot_read_outlives_its_peer),
+        CASE(posted_messages_are_validated),
+        CASE(total_body_size_is_limited),
+        CASE(unknown_senders_become_remotes),
+        CASE(received_snapshot_is_saved),
+        CASE(invalid_snapshot_is_rejected),
+        CASE(interrupted_snapshot_leaves_no_file),
+        CASE(slow_disk_applies_backpressure),
+        CASE(slow_snapshot_is_sent_once),
+        CASE(snapshot_send_reports_its_outcome),
+        CASE(synchronous_endpoints_respond),
+        CASE(stopping_member_rejects_renewals_with_503),
+        CASE(asynchronous_endpoints_respond),
+        CASE(endpoints_survive_aborted_requests),
+        CASE(outgoing_request_tries_each_url),
+        CASE(snapshot_read_outlives_its_peer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -127,6 +127,24 @@ static void send_data(struct peer_fixture *b, enum raft_message_type type, size_
     rcbuf_unref(data);
 }
 
+static void slow_link_keeps_its_stream(void **state)
+{
+    struct peer_fixture *b = *state;
+    struct raw_conn app;
+    fixture_peer_add(b);
+    stream_open(b, &app, "msgapp");
+    fixture_slow_link(b);
+    for (int i = 0; i < 3; i++) {
+        send_data(b, RAFT_MSG_APP, 1 << 20);
+    }
+    sim_advance_ms(b->sim, 30000);
+    struct peer_status s;
+    assert_int_equal(peer_status(b->t, 2, &s), 0);
+    assert_true(s.can_send[PEER_CHANNEL_MSGAPP]);
+    assert_in_range(app.got.len, 100000, 1 << 20);
+    raw_close(&app);
+}
+
 static void slow_reader_is_disconnected(void **state)
 {
     struct peer_fixture *b = *state;
@@ -514,6 +532,7 @@ int main(void)
         CASE(stream_carries_messages),
         CASE(newer_stream_replaces_the_old_one),
         CASE(append_responses_are_coalesced),
+        CASE(slow_link_keeps_its_stream),
         CASE(slow_reader_is_disconnected),
         CASE(heartbeats_overtake_data),
         CASE(urgent_queue_is_limited),

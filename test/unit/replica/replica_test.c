@@ -158,7 +158,10 @@ static void run(struct cluster *c, unsigned ticks)
             replica_begin_step(c->nodes[i].replica, c->now_ms);
             replica_tick(c->nodes[i].replica);
             (void)replica_detect_pause_ms(c->nodes[i].replica);
-            replica_disk_tick(c->nodes[i].replica, UINT64_MAX);
+            if (replica_disk_tick(c->nodes[i].replica, UINT64_MAX)) {
+                const struct raft_entry e = {.data = SLICE_LIT("trial")};
+                assert_int_equal(replica_propose(c->nodes[i].replica, &e, 1, false), 0);
+            }
         }
         for (unsigned round = 0; round < 8; round++) {
             for (size_t i = 0; i < NODES; i++) {
@@ -281,6 +284,27 @@ static void test_log_is_compacted_after_snapshot(void **state)
     }
 }
 
+static void test_equally_slow_disks_cause_no_election(void **state)
+{
+    struct cluster *c = *state;
+    struct node *old = leader(c);
+    uint64_t changes = replica_leader_changes(old->replica);
+    for (unsigned round = 0; round < 20; round++) {
+        for (size_t i = 0; i < NODES; i++) {
+            c->nodes[i].has_slow_disk = true;
+        }
+        propose(c, old, 1);
+        run(c, 25);
+        assert_true(replica_disk_stall_ms(old->replica) > 0);
+        for (size_t i = 0; i < NODES; i++) {
+            c->nodes[i].has_slow_disk = false;
+        }
+        run(c, 1);
+    }
+    assert_true(replica_is_leader(old->replica));
+    assert_int_equal(replica_leader_changes(old->replica), changes);
+}
+
 static void test_stalled_disk_loses_leadership(void **state)
 {
     struct cluster *c = *state;
@@ -337,6 +361,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_replicates_without_a_store, setup, teardown),
         cmocka_unit_test_setup_teardown(test_log_is_compacted_after_snapshot, setup, teardown),
         cmocka_unit_test_setup_teardown(test_stalled_disk_loses_leadership, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_equally_slow_disks_cause_no_election, setup, teardown),
         cmocka_unit_test_setup_teardown(test_stopping_leader_transfers_leadership, setup, teardown),
         cmocka_unit_test_setup_teardown(test_proposals_wait_without_a_leader, setup, teardown),
     };

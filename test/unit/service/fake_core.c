@@ -138,7 +138,13 @@ static void cancel(void *arg, void *opened)
     fake.peer_requests_canceled++;
 }
 
-const struct service_peers fake_peers = {peer_request_start, cancel, NULL};
+static void send_message(void *arg, const struct raft_message *m)
+{
+    (void)arg;
+    fake.message = *m;
+}
+
+const struct service_peers fake_peers = {peer_request_start, cancel, send_message, NULL};
 
 void fake_peer_respond(size_t i, int err, unsigned status, const char *body)
 {

@@ -48,6 +48,7 @@ struct fake_core {
     size_t cached_count;
     struct fake_peer_request peer_requests[FAKE_PEER_REQUESTS_MAX];
     size_t peer_requests_canceled;
+    struct raft_message message; /* the last one sent over the streams */
 };
 
 extern struct fake_core fake;

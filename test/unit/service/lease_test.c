@@ -262,6 +262,48 @@ static void leadership_in_doubt_ends_the_stream(void **state)
     assert_string_equal(fx.r.text, "not a primary lessor");
 }
 
+static void a_renewal_leaves_a_silent_leader(void **state)
+{
+    (void)state;
+    become_follower();
+    stream_start();
+    renew_send(ID);
+    fake_member_add(LEADER + 1, "n3", "http://h:3", "http://c:3", false);
+    fake.status.leader = LEADER + 1;
+    fake_env_advance(fx.grpc.f, 200);
+    assert_int_equal(fake.peer_requests_canceled, 1);
+    assert_string_equal(fake.peer_requests[0].url, "http://h:3");
+    fake_peer_respond(0, 0, 200, "\x10\x4d\x18\x05");
+    settle(&fx.grpc);
+    expect_renewed(1, ID, 5);
+}
+
+/* The one service plays both roles. The second lease is revoked before the barrier ends. */
+static void a_renewal_takes_the_raft_stream(void **state)
+{
+    (void)state;
+    lease_make(ID, 60);
+    become_follower();
+    stream_start();
+    for (int i = 0; i < 2; i++) {
+        renew_send(ID + i);
+        fake_env_advance(fx.grpc.f, 200);
+        struct raft_message request = fake.message, echo = request;
+        assert_int_equal(request.to, LEADER);
+        echo.type = RAFT_MSG_READ_INDEX_RESP; /* as etcd responds */
+        assert_false(service_on_peer_message(fx.service, &echo));
+        assert_true(service_on_peer_message(fx.service, &request));
+        assert_int_equal(core_renewal_of(fake_peek(CORE_LEASE_RENEW))->lease_id, ID + i);
+        core_respond(fake_peek(CORE_LEASE_RENEW), 0);
+        assert_true(service_on_peer_message(fx.service, &fake.message));
+        assert_true(service_on_peer_message(fx.service, &fake.message)); /* a duplicate */
+        fake_env_advance(fx.grpc.f, 400);
+        assert_int_equal(fx.r.messages, i);
+        core_respond(fake_peek(CORE_BARRIER), 0);
+        expect_renewed(i + 1, ID + i, i == 0 ? 60 : 0);
+    }
+}
+
 /* After a leader change, the renewal is retried on the new leader. */
 static void a_renewal_follows_the_leader(void **state)
 {
@@ -412,6 +454,8 @@ int main(void)
         TEST(renewals_are_in_order),
         TEST(half_close_waits_for_the_response),
         TEST(leadership_in_doubt_ends_the_stream),
+        TEST(a_renewal_leaves_a_silent_leader),
+        TEST(a_renewal_takes_the_raft_stream),
         TEST(a_renewal_follows_the_leader),
         TEST(leader_loss_ends_require_leader_streams),
         TEST(client_cancel_reaches_the_core),

@@ -376,8 +376,8 @@ static const struct {
     {"IP:::1", "[::1]:1", "", NULL},
     {"IP:10.0.0.1,IP:127.0.0.1,DNS:a", "127.0.0.1:1", "", NULL},
     {"IP:10.9.9.9", "127.0.0.1:1", "x509: certificate is valid for 10.9.9.9, not 127.0.0.1", NULL},
-    {"DNS:a.example,DNS:*.b", "127.0.0.1:1", "", "a.example\0*.b\0"},
-    {"IP:10.9.9.9,DNS:a.example", "127.0.0.1:1", "", "a.example\0"},
+    {"DNS:a.example,DNS:*.b", "127.0.0.1:1", "", "a.example,*.b"},
+    {"IP:10.9.9.9,DNS:a.example", "127.0.0.1:1", "", "a.example"},
     {"URI:http://x", "127.0.0.1:1", "", NULL},
 };
 
@@ -393,7 +393,7 @@ static void checks_peer_address_against_sans(void **state)
         b.server_opts.peer = address_cases[i].peer;
         bed_reset(&b);
         bed_handshake(&b);
-        struct buf names = BUF_INIT;
+        struct strv names = {0};
         const char *host = "";
         bool needs_lookup = tls_conn_needs_dns_check(b.server.conn, &host, &names);
         assert_string_equal(tls_conn_error(b.server.conn), address_cases[i].server);
@@ -402,10 +402,12 @@ static void checks_peer_address_against_sans(void **state)
                          !needs_lookup && address_cases[i].server[0] == '\0');
         if (needs_lookup) {
             assert_string_equal(host, "127.0.0.1");
-            assert_memory_equal(names.data, address_cases[i].lookup_names, names.len);
-            assert_int_equal(names.data[names.len - 1], 0);
+            struct buf text = BUF_INIT;
+            strv_join(&text, &names, ",");
+            assert_string_equal(buf_cstr(&text), address_cases[i].lookup_names);
+            buf_deinit(&text);
         }
-        buf_deinit(&names);
+        strv_deinit(&names);
     }
     bed_free(&b);
 }
