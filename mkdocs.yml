@@ -141,6 +141,7 @@ nav:
       - internals/pki.md
       - internals/simulator.md
       - internals/chaos.md
+      - internals/gray-failures.md
       - internals/benchmarks.md
       - internals/failpoints.md
       - style.md

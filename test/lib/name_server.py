@@ -12,7 +12,6 @@ import ipaddress
 import os
 import pathlib
 import shutil
-import socket
 import socketserver
 import struct
 import subprocess

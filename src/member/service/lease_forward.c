@@ -229,7 +229,9 @@ static void on_reply(void *user, const struct service_peer_response *r)
     } else if (r->err == 0 && r->status == 200) {
         handle_leader_response(fwd, r->body);
     } else {
-        send_over_stream(fwd);
+        if (fwd->stream_seq == 0) {
+            send_over_stream(fwd);
+        }
         retry_later(fwd);
     }
 }
@@ -360,6 +362,9 @@ static void send_to_leader(struct lease_forward *fwd, const struct strv *urls, u
     fwd->service->lease_forwards_in_flight++;
     fwd->peer_request = peers->send(peers->arg, &q, on_reply, fwd);
     timer_start(fwd, CHECK_INTERVAL_MS);
+    if (fwd->stream_seq > 0) {
+        send_over_stream(fwd); /* it is late already, and a new connection takes round trips */
+    }
     buf_deinit(&body);
     buf_deinit(&inner);
 }
