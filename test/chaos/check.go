@@ -36,6 +36,7 @@ var checkers = []struct {
 	{"reads", checkReads},
 	{"leases", checkLeases},
 	{"locks", checkLocks},
+	{"winners", checkWinners},
 	{"hashes", checkHashes},
 	{"restores", checkRestores},
 	{"backup", checkBackup},

@@ -47,7 +47,7 @@ func checkLeases(h *history, log *eventLog) (v verdict) {
 // checkLocks verifies mutual exclusion in two ways. A successful Lock call must return the oldest key in the lock's
 // queue, and no write may fall between a holder's read and its write.
 func checkLocks(h *history, log *eventLog) (v verdict) {
-	owners := lockOwners(log)
+	owners := lockOwners(log, lockName)
 	updates := 0
 	for _, hold := range h.Locks {
 		if h.FinalRevision == 0 && max(hold.Revision, hold.WriteRevision) > log.head {
@@ -69,13 +69,31 @@ func checkLocks(h *history, log *eventLog) (v verdict) {
 	return v
 }
 
-// lockOwners returns the oldest key in the lock's queue at each revision.
-func lockOwners(log *eventLog) map[int64]string {
+// checkWinners verifies that the key of each successful Lock or Campaign call existed and was the oldest by then.
+func checkWinners(h *history, log *eventLog) (v verdict) {
+	oldestSince := map[string]int64{}
+	for revision, key := range lockOwners(log, queueName) {
+		if since, isKnown := oldestSince[key]; !isKnown || revision < since {
+			oldestSince[key] = revision
+		}
+	}
+	for _, w := range h.Wins {
+		if since, isKnown := oldestSince[w.Key]; w.By <= log.head && (!isKnown || since > w.By) {
+			v.failf("%s won by revision %d, but had not been the oldest key", w.Key, w.By)
+		}
+	}
+	v.summary = fmt.Sprintf("%d winners, %d leases ended during a call", len(h.Wins), h.Dropouts)
+	v.requireEvidence("winners", len(h.Wins), 1)
+	return v
+}
+
+// lockOwners returns the oldest key in a queue at each revision.
+func lockOwners(log *eventLog, name string) map[int64]string {
 	owners := map[int64]string{}
 	var queue []event
 	for revision := int64(firstRevision); revision <= log.head; revision++ {
 		for _, e := range log.revisions[revision] {
-			if strings.HasPrefix(e.Key, lockName) && e.Cell.Version == 1 {
+			if strings.HasPrefix(e.Key, name) && e.Cell.Version == 1 {
 				queue = append(queue, e)
 			}
 		}

@@ -24,6 +24,7 @@ const (
 	groupPrefix   = rootPrefix + "kv/"
 	staticPrefix  = rootPrefix + "static/"
 	leasePrefix   = rootPrefix + "lease/"
+	queueName     = leasePrefix + "queue"
 	lockName      = rootPrefix + "lock"
 	protectedKey  = rootPrefix + "protected"
 	barrierKey    = rootPrefix + "barrier"
@@ -47,6 +48,8 @@ type history struct {
 	Compactions []int64 // requested, whatever the outcome
 	Leases      []lease
 	Locks       []lockHold
+	Wins        []win
+	Dropouts    int // leases that were revoked while their Lock or Campaign call waited
 	Hashes      [][]memberHash
 	Restores    []restore
 	Facts       map[string]*fact
@@ -135,6 +138,12 @@ type lockHold struct {
 	Revision      int64 // of the Lock response
 	ReadMod       int64 // the mod revision that the holder read
 	WriteRevision int64 // 0 unless the write was acknowledged
+}
+
+// A win is a successful Lock or Campaign call on queueName.
+type win struct {
+	Key string
+	By  int64 // the revision of a read right after the call
 }
 
 type memberHash struct {

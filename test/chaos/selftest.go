@@ -60,6 +60,8 @@ var plants = []struct {
 	{"locks", "lost update", "lost update", func(h *history, _ *eventLog) {
 		find(h.Locks, func(hold lockHold) bool { return hold.WriteRevision != 0 && hold.ReadMod != 0 }).ReadMod = 0
 	}},
+	{"winners", "winner without a key", "not been the oldest", func(h *history, _ *eventLog) { h.Wins[0].Key += "x" }},
+	{"winners", "early winner", "not been the oldest", func(h *history, _ *eventLog) { h.Wins[0].By = firstRevision }},
 	{"hashes", "diverged member", "differ", func(h *history, _ *eventLog) { h.Hashes[0][1].Hash++ }},
 	{"restores", "missing key", "expected", func(h *history, _ *eventLog) { delete(h.Restores[0].Keys, barrierKey) }},
 	{"restores", "later revision", "requested", func(h *history, _ *eventLog) {

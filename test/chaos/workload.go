@@ -72,6 +72,7 @@ func startWorkload(c *cluster, backup *backupMonitor) *workload {
 		spawn(m, w.runSerializableReads)
 		spawn(m, w.runLeases)
 		spawn(m, w.runLocks)
+		spawn(m, w.runContender)
 	}
 	spawnClient(w.runCompactions)
 	if backup != nil {

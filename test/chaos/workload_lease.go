@@ -7,6 +7,7 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 )
 
@@ -70,6 +71,44 @@ func (w *workload) runLocks(ctx context.Context, m *member, rng *rand.Rand) {
 		}
 		w.revoke(ctx, m, id)
 	}
+}
+
+// runContender competes with Lock and Campaign in one queue. A third of its leases end while the call may be waiting.
+func (w *workload) runContender(ctx context.Context, m *member, rng *rand.Rand) {
+	for w.pace(ctx, jitter(rng, 100*time.Millisecond)) {
+		id, err := w.grant(ctx, m, lockTTLSeconds)
+		if err != nil {
+			continue
+		}
+		dropOut := time.AfterFunc(jitter(rng, 20*time.Millisecond), func() {
+			w.revoke(ctx, m, id)
+			w.history.update(func(h *history) { h.Dropouts++ })
+		})
+		if rng.IntN(3) != 0 {
+			dropOut.Stop()
+		}
+		isCampaign := rng.IntN(2) == 0 && !m.isEtcd // etcd lets a candidate without a key win
+		key, err := request(ctx, func(ctx context.Context) ([]byte, error) { return contend(ctx, m, id, isCampaign) })
+		dropOut.Stop()
+		if err == nil {
+			read, err := request(ctx, func(ctx context.Context) (*clientv3.GetResponse, error) { return m.client.Get(ctx, string(key)) })
+			if err == nil {
+				w.history.update(func(h *history) { h.Wins = append(h.Wins, win{string(key), read.Header.Revision}) })
+			}
+			sleep(ctx, jitter(rng, 200*time.Millisecond))
+		}
+		w.revoke(ctx, m, id)
+	}
+}
+
+func contend(ctx context.Context, m *member, id clientv3.LeaseID, isCampaign bool) ([]byte, error) {
+	connection, name := m.client.ActiveConnection(), []byte(queueName)
+	if isCampaign {
+		won, err := v3electionpb.NewElectionClient(connection).Campaign(ctx, &v3electionpb.CampaignRequest{Name: name, Lease: int64(id)})
+		return won.GetLeader().GetKey(), err
+	}
+	locked, err := v3lockpb.NewLockClient(connection).Lock(ctx, &v3lockpb.LockRequest{Name: name, Lease: int64(id)})
+	return locked.GetKey(), err
 }
 
 // updateProtectedKey reads, waits and writes. The write is conditional only on the lock key, which is the fencing that

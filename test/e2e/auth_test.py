@@ -11,6 +11,8 @@ import subprocess
 import threading
 import time
 
+import h2raw
+from api import METHODS, op_put
 from accounts import ALICE, ARGS, DENIED, EMPTY, ROOT, expect_error, populate
 from cairn_test import HANG_S, until
 from cluster import Cluster
@@ -18,6 +20,9 @@ from grpc_client import login
 from watch_stream import WatchStream
 
 BINARY = os.environ.get('AUTH_TEST_BINARY')
+ANONYMOUS = {'Auth/AuthStatus', 'Health/Check', 'Health/List', 'Health/Watch'}
+WITH_CERTIFICATE = ANONYMOUS | {'Cluster/MemberList', 'Maintenance/Alarm', 'Maintenance/Status',
+                                *(f'Lease/Lease{name}' for name in ('Grant', 'KeepAlive', 'Leases', 'Revoke', 'TimeToLive'))}
 BAD_TOKEN = 'etcdserver: invalid auth token'
 BAD_LOGIN = 'etcdserver: authentication failed, invalid user ID or password'
 
@@ -233,6 +238,28 @@ def test_common_name_identifies_the_user(t):
     # A token takes precedence over the certificate, even if the token is invalid.
     expect_error(lambda *a, **kw: run('root', *a, **kw), DENIED, '--user', 'alice:other', 'get', 'c')
     expect_error(lambda *a, **kw: run('root', *a, **kw), BAD_TOKEN, *with_token('no.1'), 'get', 'a')
+
+
+def test_what_a_caller_without_a_user_can_do(t):
+    """Sends every method a valid request. SECURITY.md lists those that need no user, which are the same in etcd."""
+    c = Cluster(t, 1, is_tls=True, args=ARGS, binary=BINARY).start()
+    populate(c.ctl)
+    sign(c.certs, 'stranger')
+    context = h2raw.tls_context()
+    context.load_cert_chain(c.certs / 'stranger.crt', c.certs / 'stranger.key')
+    lease = int(c.ctl('lease', 'grant', '600')[0].split()[1], 16)
+    fields = {'key': b'a', 'TTL': 600, 'revision': 1, 'role': 'r', 'peerURLs': ['https://127.0.0.1:1'], 'password': 'p',
+              'leader': {'key': b'a', 'lease': lease}, 'success': [op_put(b'a', b'x')], 'perm': {'key': b'a'}, 'version': '3.6.0',
+              'create_request': {'key': b'a'}}
+    for headers, expected in (((), WITH_CERTIFICATE), ([('grpcgateway-accept', 'x')], ANONYMOUS)):  # that header hides the certificate
+        allowed, peer = set(), h2raw.Peer(c.members[0].client_port, wrap=context.wrap_socket, headers=headers, window=1 << 20)
+        for path, (request, _, _) in sorted(METHODS.items(), key=lambda item: item[0].endswith('Revoke')):
+            name = path.split('/')[-1]
+            values = fields | {'name': b'a' if path.startswith('/v3') else 'alice', 'ID': 0 if name == 'LeaseGrant' else lease}
+            stream = peer.wait(peer.call(request(**{k: v for k, v in values.items() if k in request.DESCRIPTOR.fields_by_name}), path), 1)
+            if stream.messages and b'etcdserver: ' not in stream.messages[0]:  # a watch is rejected in a message
+                allowed.add(path.rpartition('.')[2])
+        assert allowed == expected
 
 
 def test_certificate_while_users_change(t):

@@ -2,15 +2,19 @@
 """Only members may call /cairn/* on the peer port, and a configuration in which clients pass as peers is reported."""
 import contextlib
 import http.client
+import os
 import pathlib
 import shutil
 import socket
 import ssl
 
+import pytest
+
 from cairn_test import HANG_S, until
 from cluster import Cluster
 from conditions import expect_condition
 from http_raw import post
+from name_server import private_namespaces
 
 ENDPOINTS = (('GET', '/cairn/records'), ('GET', '/cairn/backup'), ('POST', '/cairn/database'))
 WARNING = 'client certificates pass as peer certificates'
@@ -137,6 +141,17 @@ def test_rejected_connections_cannot_flood_the_log(t):
                 sock.recv(1)
     until('a rejection is logged', lambda: 'rejected connection on peer endpoint' in s.member.log())
     assert s.member.log().count('rejected connection on peer endpoint') <= 200  # 100 per minute
+
+
+@pytest.mark.parametrize('is_allowed', [False, True])
+def test_without_tls_only_the_same_machine_reaches_cairns_endpoints(t, is_allowed):
+    with private_namespaces():
+        t.run(['ip', 'addr', 'add', '192.0.2.1/32', 'dev', 'lo'])
+        s = t.server(args=['--peer-allow-insecure-extensions'] * is_allowed).start()
+        def is_rejected(source):
+            return t.run(['curl', '-s', '-o', os.devnull, '-w', '%{http_code}', '--interface', source,
+                          f'http://127.0.0.1:{s.peer_port}/cairn/backup'])[0] == '403'
+        assert (is_rejected('127.0.0.1'), is_rejected('192.0.2.1')) == (False, not is_allowed)
 
 
 def test_separate_ca(t):

@@ -2,8 +2,10 @@
 """Secrets in settings reach neither the log nor an HTTP endpoint, and redirects never leave the server."""
 import socket
 
+from api import KV
 from cairn_test import HANG_S, free_port
 from ctl_config import YAML_WITH_SECRET
+from grpc_client import Client
 
 SECRET = 'hunter2/xyzzy'
 
@@ -87,6 +89,19 @@ def test_redirects(t):
             assert get(port, target)[0] == want, (target, get(port, target))
         assert get(port, '/\t/evil.example//')[0] in (None, '/%09/evil.example/')
         assert get(port, '//x?"><script>&\'')[1] == '<a href="/x?%22%3E%3Cscript%3E&amp;&#39;">Temporary Redirect</a>.\n\n'
+
+
+def test_plain_http2_serves_only_what_the_port_is_for(t):
+    http, metrics = free_port(), free_port()
+    s = t.server(args=[f'--listen-metrics-urls=http://127.0.0.1:{metrics}']).start()
+    def health(port):
+        return t.run(['curl', '-s', '--http2-prior-knowledge', f'http://127.0.0.1:{port}/health'], ok=False)[0]
+    assert '"health":"true"' in health(s.client_port) and '"health":"true"' in health(metrics)
+    s.stop()
+    s.args.append(f'--listen-client-http-urls=http://127.0.0.1:{http}')
+    s.start(wait=False).until('the HTTP port', lambda: '"health":"true"' in health(http))
+    assert 'health' not in health(s.client_port)
+    assert [Client(port).outcome(KV + 'Range', key=b'k')[0] == 0 for port in (s.client_port, http, metrics)] == [True, False, False]
 
 
 def test_metrics_port_serves_no_data(t):

@@ -110,6 +110,20 @@ def test_endpoint_selection(t):
     assert save(c, [learner.url, dead])[0] == [learner.url]
 
 
+def test_a_snapshot_that_may_be_old_has_a_warning(t):
+    c = Cluster(t).start()
+    warning, url = 'may lack recent writes', c.members[0].url
+    assert warning not in c.ctl('snapshot', 'save', 'current.db', members=c.members[:1])[1]
+    for m in c.members[1:]:
+        m.kill()
+    for ctl in ('etcdctl', 'cairnctl'):
+        out, err, _ = c.ctl('snapshot', 'save', 'old.db', '--dial-timeout=3s', ctl=ctl, members=c.members[:1])
+        assert out.startswith('Snapshot saved') and warning in err, err
+    c.members[0].kill()
+    assert t.run([t.bin('etcdctl'), '--endpoints', url, '--dial-timeout=100ms', 'snapshot', 'save', 'none.db'], ok=False)[2] == 5
+    assert not list(t.dir.glob('none.db*'))
+
+
 def test_failover_to_the_next_endpoint(t):
     """The first endpoint fails midway, and the download restarts from the second."""
     c = Cluster(t).start()

@@ -1,15 +1,35 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "base/map.h"
 
+#include <unistd.h>
+
 #include "base/buf.h"
+#include "base/bytes.h"
+#include "base/hash.h"
 
 enum { MAP_CAP_MIN = 16 };
 
+static uint64_t seed;
+
+__attribute__((constructor)) static void seed_init(void)
+{
+    ensure(getentropy(&seed, sizeof(seed)) == 0);
+}
+
+/* Source: the finalizer of SplitMix64. */
 static size_t slot_of(const struct map *m, uint64_t key)
 {
-    uint64_t h = key * UINT64_C(0x9e3779b97f4a7c15);
-    h ^= h >> 32;
-    return (size_t)h & (m->cap - 1);
+    uint64_t x = key ^ seed;
+    x = (x ^ (x >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
+    x = (x ^ (x >> 27)) * UINT64_C(0x94d049bb133111eb);
+    return (size_t)(x ^ (x >> 31)) & (m->cap - 1);
+}
+
+uint64_t map_key_of(struct slice bytes)
+{
+    uint8_t digest[SHA1_BYTES];
+    sha1(bytes.data, bytes.len, digest);
+    return load_be64(digest);
 }
 
 void map_init(struct map *m)

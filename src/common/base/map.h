@@ -3,8 +3,8 @@
  * Hash map from uint64_t to pointer, with open addressing.
  *
  * The map deliberately has no iterator: hash order must never affect a result, or runs would not be
- * deterministic. To iterate, keep a list as well. The hash function is fixed, so keys must be
- * internal (IDs, page numbers), bounded in number, or passed through base/scramble.h.
+ * deterministic. To iterate, keep a list as well. The hash function has a secret seed, so clients
+ * may choose the keys (hash flooding). The seed affects only the speed.
  *
  * Thread: one at a time.
  */
@@ -14,6 +14,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#include "base/slice.h"
 
 struct map_slot {
     uint64_t key;
@@ -36,5 +38,8 @@ void *map_put(struct map *m, uint64_t key, void *value);
 void *map_get(const struct map *m, uint64_t key);
 /* Removes `key`. Returns its value, or NULL. */
 void *map_remove(struct map *m, uint64_t key);
+/* Returns a key for a string that a client may have chosen. Two strings can have the same key, but
+ * finding many that do is infeasible. */
+uint64_t map_key_of(struct slice bytes);
 
 #endif

@@ -62,7 +62,7 @@ static int authorize_put(struct apply *a, const struct auth_info *identity,
     ensure(auth_is_enabled(a->o.auth));
     int err = auth_check_write(a->o.auth, identity, put->key, SLICE_NULL);
     if (err == 0 && put->lease != 0 &&
-        (checked == NULL || map_put(checked, lessor_map_key(a->o.lessor, put->lease), a) == NULL)) {
+        (checked == NULL || map_put(checked, (uint64_t)put->lease, a) == NULL)) {
         err = apply_authorize_lease_write(a, identity, put->lease);
     }
     if (err == 0 && put->prev_kv) {

@@ -42,6 +42,16 @@ int core_auth_check_read(struct core *c, const struct auth_info *info, struct sl
     return auth_check_read(core_auth(c), info, key, range_end);
 }
 
+int core_auth_check_write(struct core *c, const struct auth_info *info, struct slice key)
+{
+    return auth_check_write(core_auth(c), info, key, SLICE_NULL);
+}
+
+bool core_auth_is_grant_shadowed(struct core *c, struct slice role, struct slice perm)
+{
+    return auth_is_grant_shadowed(core_auth(c), role, perm);
+}
+
 int core_auth_password_hash(struct core *c, struct slice name, struct slice *out_hash)
 {
     return auth_get_password_hash(core_auth(c), name, out_hash);

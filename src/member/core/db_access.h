@@ -33,6 +33,10 @@ MUST_USE int core_auth_check_authenticated(struct core *c, const struct auth_inf
  * auth_check_read. */
 MUST_USE int core_auth_check_read(struct core *c, const struct auth_info *info, struct slice key,
                                   struct slice range_end);
+/* Like core_auth_check_read, for writing one key. */
+MUST_USE int core_auth_check_write(struct core *c, const struct auth_info *info, struct slice key);
+/* See auth_is_grant_shadowed. */
+bool core_auth_is_grant_shadowed(struct core *c, struct slice role, struct slice perm);
 /* Sets `*out_hash` to the bcrypt hash of user `name`. It is valid until the next entry is applied.
  * Returns 0 or the error of auth_get_password_hash. */
 MUST_USE int core_auth_password_hash(struct core *c, struct slice name, struct slice *out_hash);

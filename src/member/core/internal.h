@@ -185,16 +185,24 @@ struct core_transfers {
 
 /* What this member knows about another member's claim to leadership. */
 struct core_candidate {
-    uint64_t id;            /* 0: unused slot */
-    uint64_t priority;      /* from its last heartbeat response; 0 while it is unfit */
-    uint64_t response_ms;   /* when that arrived */
-    uint64_t fit_since_ms;  /* start of its unbroken series of responses with this priority */
-    uint64_t held_until_ms; /* damping: it is not preferred before this time */
+    uint64_t id;           /* 0: unused slot */
+    uint64_t priority;     /* from its last heartbeat response; 0 while it is unfit */
+    uint64_t response_ms;  /* when that arrived */
+    uint64_t fit_since_ms; /* start of its unbroken series of responses with this priority */
+    bool is_unfit;         /* from its last heartbeat response */
+};
+
+struct core_hold {
+    uint64_t name;        /* a hash of the member's name; 0: unused slot */
+    uint64_t until_ms;    /* it is not preferred before this time */
+    unsigned short_turns; /* consecutive ones as the leader */
     bool has_led;
-    bool is_unfit; /* from its last heartbeat response */
 };
 
 struct core_priorities {
+    struct core_hold holds[4 * RAFT_MEMBERS_MAX];
+    struct core_hold *leader; /* of the last known leader, or NULL */
+    uint64_t leader_since_ms, leader_term;
     struct core_candidate candidates[2 * RAFT_MEMBERS_MAX];
     raft_index recent_commit, older_commit; /* samples of the commit index */
     unsigned ticks;

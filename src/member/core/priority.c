@@ -7,17 +7,21 @@
  * would cut a member off. etcd and Cairn 0.2.0 report nothing, and count as having the default.
  *
  * Damping: a member is preferred only after STABLE_MS of unbroken responses. When it regains
- * leadership, or a transfer to it starts, it is not preferred again for HOLD_MS. Every member
- * records the former, so it also binds the next leader. A leader with priority 0 waits for neither,
- * but picks a held member last.
+ * leadership, or a transfer to it starts, it is not preferred again for HOLD_MS. Each short turn
+ * doubles that, because each new leader renews all leases. Holds are kept by name, so that they
+ * outlast a replacement of the member. Every member records them, so they also bind the next leader.
+ * A leader with priority 0 waits for neither, but picks a held member last.
  */
 #include "base/backoff.h"
+#include "base/hash.h"
 #include "base/log.h"
 #include "core/internal.h"
 
 enum {
     STABLE_MS = 5000,
     HOLD_MS = 60000,
+    HOLD_MAX_MS = 24 * 3600 * 1000,
+    SHORT_TURN_MS = 600000,
     RETRY_MS = 2000, /* a transfer that fails blocks writes for an election timeout */
     SAMPLE_TICKS = 3,
     NOTE_BASE = 256,      /* a note is connected voters * NOTE_BASE + priority; 0 means no report */
@@ -38,6 +42,29 @@ static struct core_candidate *candidate_of(struct core *c, uint64_t id)
     ensure(unused != NULL);
     *unused = (struct core_candidate){.id = id};
     return unused;
+}
+
+/* Returns the record of the member's name. A new one replaces the one whose hold ends first. */
+static struct core_hold *hold_of(struct core *c, uint64_t id)
+{
+    const struct member *m = membership_find(core_members(c), id);
+    uint64_t name = m != NULL && m->name[0] != '\0' ? fnv1a64(m->name, strlen(m->name)) : id;
+    struct core_hold *all = c->priorities.holds, *oldest = all;
+    for (size_t i = 0; i < ARRAY_LEN(c->priorities.holds); i++) {
+        if (all[i].name == name) {
+            return &all[i];
+        }
+        oldest = all[i].name == 0 || (oldest->name != 0 && all[i].until_ms < oldest->until_ms)
+                     ? &all[i]
+                     : oldest;
+    }
+    *oldest = (struct core_hold){.name = name};
+    return oldest;
+}
+
+static void hold_start(struct core *c, struct core_hold *h)
+{
+    h->until_ms = c->now_ms + backoff_ms(h->short_turns + 1, HOLD_MS, HOLD_MAX_MS);
 }
 
 /* ---- reports in heartbeat responses ---- */
@@ -89,13 +116,32 @@ void core_priorities_message(struct core *c, const struct raft_message *m)
     }
 }
 
+static void record_turn(struct core *c)
+{
+    struct core_priorities *p = &c->priorities;
+    if (p->leader != NULL) {
+        bool was_short = c->now_ms - p->leader_since_ms < SHORT_TURN_MS;
+        p->leader->short_turns = was_short ? p->leader->short_turns + 1 : 0;
+        p->leader->until_ms = was_short ? p->leader->until_ms : 0;
+    }
+    p->leader = hold_of(c, replica_leader(c->replica));
+    p->leader_since_ms = c->now_ms;
+    p->leader_term = core_term(c);
+    /* A member's first turn is no return, so a restart soon afterward is not held against it. */
+    if (p->leader->has_led) {
+        hold_start(c, p->leader);
+    } else {
+        p->leader->until_ms = 0;
+    }
+    p->leader->has_led = true;
+}
+
 void core_priorities_new_leader(struct core *c)
 {
     struct core_priorities *p = &c->priorities;
-    struct core_candidate *leader = candidate_of(c, replica_leader(c->replica));
-    /* A member's first turn is no return, so a restart soon afterward is not held against it. */
-    leader->held_until_ms = leader->has_led ? c->now_ms + HOLD_MS : 0;
-    leader->has_led = true;
+    if (p->leader_term != core_term(c)) { /* otherwise this member had only lost contact */
+        record_turn(c);
+    }
     p->attempts = 0;
     p->attempt_ms = 0;
     for (size_t i = 0; i < ARRAY_LEN(p->candidates); i++) {
@@ -106,12 +152,12 @@ void core_priorities_new_leader(struct core *c)
 /* ---- transfers ---- */
 
 /* Returns a higher number for a better leader, and 0 if `m` must not become the leader now. */
-static uint64_t rank_of(const struct core *c, const struct core_candidate *m,
+static uint64_t rank_of(struct core *c, const struct core_candidate *m,
                         const struct raft_member_status *progress)
 {
     uint64_t own = core_is_shutting_down(c) ? 0 : c->config.leader_priority;
     uint64_t connected_ms = replica_active_since_ms(c->replica, m->id);
-    bool is_held = c->now_ms < m->held_until_ms;
+    bool is_held = c->now_ms < hold_of(c, m->id)->until_ms;
     bool is_current =
         progress->state == RAFT_PROGRESS_REPLICATE && progress->match >= c->priorities.older_commit;
     if (progress->is_learner || m->priority <= own || !is_responding(c, m) || !is_current ||
@@ -184,7 +230,7 @@ void core_priorities_tick(struct core *c)
                  LOG_HEX("transferee-member-id", to->id),
                  LOG_U64("transferee-priority", to->priority),
                  LOG_U64("local-priority", c->config.leader_priority));
-        to->held_until_ms = c->now_ms + HOLD_MS;
+        hold_start(c, hold_of(c, to->id));
         p->attempt_ms = c->now_ms + backoff_ms(++p->attempts, RETRY_MS, HOLD_MS);
         replica_transfer_leadership(c->replica, to->id);
     }

@@ -139,6 +139,9 @@ struct driver_config {
     /* A snapshot was installed, which replaces the store, backend, lessor, auth store and apply
      * state. Open plans and views keep their old data. */
     void (*on_db_replaced)(void *arg);
+    /* Users, roles or the authentication setting have changed. Precedes the watch events of all
+     * later writes. */
+    void (*on_auth_changed)(void *arg);
     /* The cluster has removed this member. Log it and stop. */
     void (*on_removed)(void *arg);
     /* The data files are lost (driver_lost_files), so only CORE_VIEW is served from now on. Called

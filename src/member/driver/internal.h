@@ -122,6 +122,7 @@ struct watch_work {
     struct env_timer pause; /* before the next read */
     struct env_timer retry; /* after a read hit a corrupt page */
     unsigned tries;
+    uint64_t auth_state; /* as last reported to on_auth_changed */
     bool is_pausing;
     int64_t rev;         /* store revision at the last iteration */
     uint64_t changed_ms; /* when it last changed */

@@ -14,6 +14,7 @@
 #include "base/err.h"
 #include "base/failpoint.h"
 #include "base/thread_role.h"
+#include "core/db_access.h"
 #include "driver/internal.h"
 
 enum {
@@ -130,6 +131,12 @@ int driver_watch_flush(struct driver *d)
     assert_thread(THREAD_MAIN);
     if (d->is_failed) {
         return 0;
+    }
+    /* Enabling authentication does not change its revision. */
+    uint64_t auth_state = 2 * core_auth_revision(d->core) + core_auth_is_enabled(d->core);
+    if (auth_state != d->watch.auth_state && d->config.on_auth_changed != NULL) {
+        d->watch.auth_state = auth_state;
+        d->config.on_auth_changed(d->config.arg);
     }
     /* always: collected events must not outlive the iteration */
     watchable_flush(d->watch.hub);

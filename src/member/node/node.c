@@ -174,6 +174,12 @@ static void backup_stop(void *arg)
 }
 
 /* The data files are lost. Without its transport the member counts as down for the others. */
+static void on_auth_changed(void *arg)
+{
+    struct node *n = arg;
+    service_on_auth_changed(n->parts.service);
+}
+
 static void on_fenced(void *arg)
 {
     struct node *n = arg;
@@ -261,6 +267,7 @@ static int open_driver(struct node *n, struct buf *error)
     dc.on_ready = on_ready;
     dc.on_fatal = on_fatal;
     dc.on_stopped = on_driver_stopped;
+    dc.on_auth_changed = on_auth_changed;
     dc.on_fenced = on_fenced;
     dc.on_fenced_flushed = backup_stop;
     node_hooks_set(&dc);

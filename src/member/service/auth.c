@@ -114,6 +114,16 @@ static bool is_anonymous_status(struct grpc_call *call, const struct auth_rpc *r
            service_check_access(call, SERVICE_ANY_USER) == ERR_RPC_USER_EMPTY;
 }
 
+static int check_grant(struct service_call *sc, const struct auth_info *identity)
+{
+    struct slice role = SLICE_NULL, perm = SLICE_NULL;
+    (void)identity;
+    bool is_shadowed = service_bytes_field(sc->proposal.body, 1, &role) == 0 &&
+                       service_bytes_field(sc->proposal.body, 2, &perm) == 0 &&
+                       core_auth_is_grant_shadowed(sc->service->core, role, perm);
+    return is_shadowed ? ERR_RPC_GRANT_SHADOWED : 0;
+}
+
 static void auth_on_message(struct grpc_call *call, struct slice msg)
 {
     const struct auth_rpc *rpc = rpc_of(call);
@@ -137,6 +147,8 @@ static void auth_on_message(struct grpc_call *call, struct slice msg)
             service_call_begin(grpc_call_service(call), call, CORE_PROPOSE, service_respond);
         sc->proposal.which = rpc->entry_field;
         sc->proposal.body = buf_slice(&body);
+        sc->needs_read_index = rpc->entry_field == WIRE_INTERNAL_AUTH_ROLE_GRANT_PERMISSION;
+        sc->check_cost = sc->needs_read_index ? check_grant : NULL;
         service_call_propose(sc); /* copies the body */
     }
     buf_deinit(&f.perm);

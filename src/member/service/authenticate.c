@@ -6,6 +6,7 @@
  * their read index. Requests that this member answers itself are checked here, against applied
  * state.
  */
+#include "base/hash.h"
 #include "base/utf8.h"
 #include "http/client_quota.h"
 #include "service/internal.h"
@@ -39,12 +40,56 @@ void service_caller_of(struct grpc_call *call, struct auth_credentials *out)
     }
 }
 
-/* Each authenticated user gets a separate client quota (http/client_quota.h). */
+/* Returns 0 if the user does not exist. Each new password has a new salt. */
+static uint64_t password_id(struct service *s, struct slice user)
+{
+    struct slice hash = SLICE_NULL;
+    int err = core_auth_password_hash(s->core, user, &hash);
+    return err == 0 || err == ERR_RPC_NO_PASSWORD_USER ? fnv1a64(hash.data, hash.len) | 1 : 0;
+}
+
+bool service_pin(struct grpc_call *call, struct pinned_user *pin)
+{
+    struct service *s = grpc_call_service(call);
+    struct auth_info identity;
+    if (!core_auth_is_enabled(s->core) || service_token(call).data == NULL) {
+        return false;
+    }
+    if (pin->password != 0 && pin->password == password_id(s, buf_slice(&pin->name))) {
+        return true;
+    }
+    pin->password = 0;
+    if (service_identify(call, &identity) == 0 &&
+        identity.revision >= core_auth_revision(s->core)) {
+        buf_clear(&pin->name);
+        buf_append_slice(&pin->name, identity.user);
+        pin->password = password_id(s, identity.user);
+    }
+    return pin->password != 0;
+}
+
+/* A pinned user is presented like the name in a certificate, which is taken as verified. */
+static void pinned_caller_of(struct grpc_call *call, struct pinned_user *pin,
+                             struct auth_credentials *out)
+{
+    if (pin != NULL && service_pin(call, pin)) {
+        *out = (struct auth_credentials){.common_name = buf_slice(&pin->name)};
+    } else {
+        service_caller_of(call, out);
+    }
+}
+
 int service_identify(struct grpc_call *call, struct auth_info *out)
+{
+    return service_identify_pinned(call, NULL, out);
+}
+
+/* Each authenticated user gets a separate client quota (http/client_quota.h). */
+int service_identify_pinned(struct grpc_call *call, struct pinned_user *pin, struct auth_info *out)
 {
     struct service *s = grpc_call_service(call);
     struct auth_credentials caller;
-    service_caller_of(call, &caller);
+    pinned_caller_of(call, pin, &caller);
     uint64_t now_ms = caller.token.data != NULL ? env_mono_ms(driver_env(s->driver)) : 0;
     int err = core_auth_identify(s->core, &caller, now_ms, out);
     if (err == 0) {
@@ -138,7 +183,7 @@ void service_call_read(struct service_call *sc)
 {
     struct auth_credentials credentials;
     identify_once(sc->call);
-    service_caller_of(sc->call, &credentials);
+    pinned_caller_of(sc->call, sc->pin, &credentials);
     sc->caller = credentials;
     if (credentials.token.data != NULL || credentials.common_name.data != NULL) {
         buf_clear(&sc->credentials);

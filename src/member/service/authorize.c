@@ -8,7 +8,8 @@
  * at once. Any other request waits for a ReadIndex and is checked again, and only that second check
  * rejects it. The check at apply time remains authoritative.
  *
- * A range delete always waits for a ReadIndex. A member that lags would underestimate its memory.
+ * Range deletes and permission grants always wait for a ReadIndex, because a member that lags would
+ * check them against old data.
  *
  * A waiting request holds a copy of its body but not the decoded Txn, which can be 40 times larger.
  *
@@ -59,7 +60,7 @@ static void submit(struct service_call *sc, const struct auth_info *identity)
 
 static int recheck_permissions(struct service_call *sc, struct auth_info *out_identity)
 {
-    int err = service_identify(sc->call, out_identity);
+    int err = service_identify_pinned(sc->call, sc->pin, out_identity);
     if (err == 0 && sc->proposal.which == WIRE_INTERNAL_TXN &&
         wire_txn_req_decode(sc->proposal.body, &sc->arena, &sc->txn) != 0) {
         err = ERR_RPC_TOO_MANY_REQUESTS; /* it decoded before, so memory is low */
@@ -131,13 +132,13 @@ void service_call_propose(struct service_call *sc)
 {
     struct auth_info identity;
     int rejection = sc->proposal.reject_err;
-    int err = service_identify(sc->call, &identity);
+    int err = service_identify_pinned(sc->call, sc->pin, &identity);
     if (err != 0) {
         service_call_reject(sc, rejection != 0 ? rejection : err);
         return;
     }
     err = check_permissions(sc, &identity);
-    if (err == 0 && (!sc->deletes_range || rejection != 0)) {
+    if (err == 0 && (!sc->needs_read_index || rejection != 0)) {
         submit(sc, &identity);
     } else if (rejection != 0) {
         service_call_reject(sc, rejection); /* as in etcd, validation comes before authorization */

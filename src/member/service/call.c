@@ -84,7 +84,8 @@ struct service_call *service_call_begin(struct service *s, struct grpc_call *cal
     sc->msg = NULL;
     sc->on_reply = on_reply;
     sc->check_cost = NULL;
-    sc->deletes_range = false;
+    sc->needs_read_index = false;
+    sc->pin = NULL;
     sc->is_canceled = false;
     sc->owner = NULL;
     sc->method_data = 0;

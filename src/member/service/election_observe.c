@@ -7,7 +7,7 @@
  *     NEXT:  send the first put under the prefix -> KEY
  *     KEY:   send each put of that key; on its deletion -> FIRST
  *
- * As in etcd, an error ends the stream with status OK.
+ * As in etcd, an error ends the stream with status OK. The loss of a permission fails it.
  */
 #include "service/session.h"
 #include "wire/watch.h"
@@ -81,9 +81,11 @@ static void on_result(struct session *session, const struct session_result *resu
 
 static void on_wake(struct session *session, int err)
 {
-    if (err != 0) {
+    if (err == ERR_RPC_COMPACTED || err == ERR_RPC_TOO_MANY_REQUESTS) {
         grpc_call_finish(session->call);
         session_end(session);
+    } else if (err != 0) {
+        session_fail(session, err);
     } else if (session->step == OBSERVE_NEXT) {
         watch_key(session);
     } else {

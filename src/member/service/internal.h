@@ -14,6 +14,7 @@
 #include "base/arena.h"
 #include "core/db_access.h"
 #include "membership/peer_body.h"
+#include "mvcc/watch.h"
 #include "service/service.h"
 #include "usage/key.h"
 #include "usage/usage.h"
@@ -31,6 +32,22 @@ enum {
     SERVICE_POOL_MAX = 4096,            /* idle calls kept for reuse */
     SERVICE_BUF_KEEP_BYTES = 64 * 1024, /* idle calls free buffers larger than this */
     SERVICE_ARENA_BYTES = 4096,         /* fits a Txn of a few operations; idle calls keep it */
+};
+
+/* The user whose token a long-lived call presented. It stands in for the token, which may expire,
+ * until that user is deleted or gets another password. Zero it, and free `name` at the end. */
+struct pinned_user {
+    struct buf name;
+    uint64_t password; /* identifies the stored hash; 0: no user is pinned */
+};
+
+/* Registration of a waiting call with recheck.c. Unlink `node` when the call ends. */
+struct recheck {
+    struct list_node node;
+    uint64_t epoch; /* service.rechecks.epoch at its last check */
+    /* Checks the call again, and subtracts any extra work from `budget`. Unless it has used that
+     * up, it must call recheck_mark_current or unlink `node`. */
+    void (*run)(struct recheck *r, size_t *budget);
 };
 
 /* State of one client request, from on_message to the response. */
@@ -64,7 +81,8 @@ struct service_call {
     struct auth_credentials caller; /* points into `credentials` */
     struct buf credentials;
     bool has_arena;
-    bool deletes_range; /* check_cost must see every committed key */
+    bool needs_read_index;   /* check_cost must see every committed change */
+    struct pinned_user *pin; /* of a long-lived call; may be NULL */
     bool is_canceled;
     void *owner; /* if not NULL, on_reply runs even after a disconnect */
     uint64_t method_data;
@@ -118,6 +136,11 @@ struct service {
         struct list waiting;  /* for the next read */
         size_t count;
     } standby_reads;
+    struct {
+        uint64_t epoch;             /* counts the changes of users, roles and the auth setting */
+        struct list current, stale; /* struct recheck */
+        struct env_timer timer;
+    } rechecks;
 };
 
 /* Registration of a stream opened with `hasleader`. Embedded in the stream's state, and either
@@ -201,6 +224,25 @@ void service_caller_of(struct grpc_call *call, struct auth_credentials *out);
 /* Authenticates the caller. *out is borrowed until the tokens change. May return
  * ERR_RPC_INVALID_AUTH_TOKEN. */
 MUST_USE int service_identify(struct grpc_call *call, struct auth_info *out);
+/* Pins the user of the call's token, if that is valid and current, and no valid pin exists. Returns
+ * whether `pin` is valid. */
+bool service_pin(struct grpc_call *call, struct pinned_user *pin);
+/* Like service_identify, but uses service_pin, unless `pin` is NULL. */
+MUST_USE int service_identify_pinned(struct grpc_call *call, struct pinned_user *pin,
+                                     struct auth_info *out);
+
+/* recheck.c */
+/* Initializes s->rechecks. */
+void rechecks_init(struct service *s);
+/* Stops the timer. */
+void rechecks_stop(struct service *s);
+/* Initializes `r` without registering it. */
+void recheck_init(struct recheck *r, void (*run)(struct recheck *r, size_t *budget));
+/* Registers a call that is authorized now, until the next change. */
+void recheck_mark_current(struct service *s, struct recheck *r);
+/* Returns 0 if the user may read the watcher's range, or the error of auth_check_read. */
+MUST_USE int service_check_watcher(struct service *s, const struct auth_info *identity,
+                                   const struct watcher *w);
 /* Returns 0 if the caller has the given access or authentication is off. Otherwise returns the
  * error. */
 MUST_USE int service_check_access(struct grpc_call *call, enum service_access access);

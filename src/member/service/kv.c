@@ -111,8 +111,8 @@ static void delete_on_message(struct grpc_call *call, struct slice msg)
         msg = buf_slice(&canonical);
     }
     struct service_call *sc = proposal_begin(call, WIRE_INTERNAL_DELETE_RANGE, msg);
-    sc->deletes_range = del.range_end.len > 0;
-    sc->check_cost = del.prev_kv || sc->deletes_range ? delete_check_cost : NULL;
+    sc->needs_read_index = del.range_end.len > 0;
+    sc->check_cost = del.prev_kv || sc->needs_read_index ? delete_check_cost : NULL;
     service_call_propose(sc);
     buf_deinit(&canonical);
 }
@@ -261,7 +261,7 @@ static void txn_write(struct service_call *sc, struct slice msg, int rejection)
     sc->proposal.quota_cost = apply_txn_cost(&sc->txn);
     sc->proposal.reject_err = rejection;
     sc->check_cost = txn_check_cost;
-    sc->deletes_range = mvcc_txn_deletes_range(&sc->txn);
+    sc->needs_read_index = mvcc_txn_deletes_range(&sc->txn);
     service_call_propose(sc);
     buf_deinit(&canonical);
 }

@@ -3,12 +3,13 @@
  * Lock and Campaign: create a key under a prefix, then wait until it is the oldest key there
  * (client-api 2.7).
  *
- *     GRANT -> ACQUIRE -> [FIND_PREDECESSOR -> WAIT]* -> VERIFY (Lock only) -> respond
+ *     GRANT -> ACQUIRE -> FIND_PREDECESSOR -> [WAIT -> FIND_PREDECESSOR]* -> respond
  *                     \-> PROCLAIM -> FIND_PREDECESSOR  (Campaign; key has another value)
  *
  * Each call watches only the newest key that is older than its own, so a deletion wakes one waiter.
- * If the client disconnects while waiting, its key is deleted. The same happens during ACQUIRE if
- * this call created the key, whereas etcd keeps that key until its lease expires.
+ * A call succeeds only if one read finds its key, with the same create revision, and no older one.
+ * If the client disconnects or the wait fails, its key is deleted. The same happens during ACQUIRE
+ * if this call created the key, whereas etcd keeps that key until its lease expires.
  */
 #include <inttypes.h>
 
@@ -18,10 +19,8 @@ enum lock_step {
     STEP_GRANT,
     STEP_ACQUIRE,
     STEP_PROCLAIM,
-    STEP_RESIGN, /* then fails with session.err */
     STEP_FIND_PREDECESSOR,
     STEP_WAIT,
-    STEP_VERIFY,
 };
 
 static const struct session_ops lock_ops;
@@ -52,21 +51,9 @@ static void respond(struct session *session)
     session_end(session);
 }
 
-static void release(struct session *session, struct service_call *sc)
-{
-    if (is_lock(session)) {
-        session_release_delete(sc, session);
-    } else {
-        session_release_resign(sc, session);
-    }
-}
-
-/* A candidate whose wait fails keeps its key, as in etcd. */
 static void wait_failed(struct session *session, int err)
 {
-    if (is_lock(session)) {
-        release(session, session_release_begin(session));
-    }
+    session_release(session);
     session_fail(session, err);
 }
 
@@ -97,17 +84,10 @@ static void find_predecessor(struct session *session)
 {
     session->step = STEP_FIND_PREDECESSOR;
     struct session_txn *t = session_txn_new(session);
-    struct wire_op op = session_op_last(session, session->rev - 1);
-    session_txn_then(t, &op);
-    session_txn(session, t);
-}
-
-static void verify_own_key(struct session *session)
-{
-    session->step = STEP_VERIFY;
-    struct session_txn *t = session_txn_new(session);
-    struct wire_op op = session_op_get(session, buf_slice(&session->key));
-    session_txn_then(t, &op);
+    struct wire_op last = session_op_last(session, session->rev - 1);
+    struct wire_op own = session_op_get(session, buf_slice(&session->key));
+    session_txn_then(t, &last);
+    session_txn_then(t, &own);
     session_txn(session, t);
 }
 
@@ -118,17 +98,6 @@ static void proclaim(struct session *session)
     struct wire_op put = session_op_put(session);
     session_txn_if(t, buf_slice(&session->key), session->rev);
     session_txn_then(t, &put);
-    session_txn(session, t);
-}
-
-static void resign(struct session *session, int err)
-{
-    session->step = STEP_RESIGN;
-    session->err = err;
-    struct session_txn *t = session_txn_new(session);
-    struct wire_op del = {.kind = WIRE_OP_DELETE, .del = {.key = buf_slice(&session->key)}};
-    session_txn_if(t, buf_slice(&session->key), session->rev);
-    session_txn_then(t, &del);
     session_txn(session, t);
 }
 
@@ -154,12 +123,12 @@ static void on_acquire_result(struct session *session, const struct session_resu
 {
     const struct wire_range_resp *existing = result->txn->succeeded ? NULL : range_at(result, 0);
     ensure(existing == NULL || existing->kv_count == 1);
+    session->is_queued = existing == NULL || is_lock(session);
     session->header_rev = result->rev;
     session->rev = existing == NULL ? result->rev : existing->kvs[0].create_revision;
     if (session->call == NULL) {
         if (existing == NULL) {
-            release(session, session->release);
-            session->release = NULL;
+            session_release(session);
         }
         session_end(session);
     } else if (is_lock(session)) {
@@ -173,36 +142,31 @@ static void on_acquire_result(struct session *session, const struct session_resu
 
 static void on_predecessor_result(struct session *session, const struct session_result *result)
 {
-    const struct wire_range_resp *last = range_at(result, 0);
-    if (last->kv_count > 0) {
+    const struct wire_range_resp *last = range_at(result, 0), *own = range_at(result, 1);
+    if (own->kv_count == 0 || own->kvs[0].create_revision != session->rev) {
+        session_fail_text(session, is_lock(session) ? "mutex: session is expired"
+                                                    : "election: session is expired");
+    } else if (last->kv_count > 0) {
         session->step = STEP_WAIT;
+        session->is_queued = true;
         session_watch(session, last->kvs[0].key, SLICE_LIT(""), result->rev, SESSION_DELETES);
-    } else if (is_lock(session)) {
-        verify_own_key(session);
     } else {
-        respond(session);
-    }
-}
-
-static void on_verify_result(struct session *session, const struct session_result *result)
-{
-    if (range_at(result, 0)->kv_count == 0) {
-        session_fail_text(session, "mutex: session is expired");
-    } else {
-        session->header_rev = result->rev;
+        /* As in etcd, Campaign keeps the header of its write. */
+        session->header_rev = is_lock(session) ? result->rev : session->header_rev;
         respond(session);
     }
 }
 
 static void on_op_failed(struct session *session, int err)
 {
+    bool is_transient = err == ERR_RPC_LEADER_CHANGED ||
+                        (err == ERR_RPC_AUTH_OLD_REVISION && session->pin.password != 0);
     if (session->call == NULL) {
         session_end(session);
-    } else if (session->step == STEP_PROCLAIM) {
-        resign(session, err);
-    } else if (session->step == STEP_RESIGN) {
-        session_fail(session, session->err);
-    } else if (session->step == STEP_FIND_PREDECESSOR || session->step == STEP_VERIFY) {
+    } else if (session->step == STEP_FIND_PREDECESSOR && is_transient) {
+        find_predecessor(session);
+    } else if (session->step == STEP_PROCLAIM ||
+               session->is_queued) { /* else it may be the leader */
         wait_failed(session, err);
     } else {
         session_fail(session, err);
@@ -225,9 +189,7 @@ static void on_result(struct session *session, const struct session_result *resu
             session_fail_text(session, "election: not leader");
         }
         break;
-    case STEP_RESIGN: session_fail(session, session->err); break;
     case STEP_FIND_PREDECESSOR: on_predecessor_result(session, result); break;
-    case STEP_VERIFY: on_verify_result(session, result); break;
     case STEP_WAIT: break;
     }
 }
@@ -243,15 +205,10 @@ static void on_wake(struct session *session, int err)
 
 static bool on_disconnect(struct session *session)
 {
-    if (session->step == STEP_ACQUIRE) {
-        session->release = session_release_begin(session);
-        session->release->call = NULL;
-        return true;
-    }
     if (session->step >= STEP_FIND_PREDECESSOR) {
-        release(session, session_release_begin(session));
+        session_release(session);
     }
-    return false;
+    return session->step == STEP_ACQUIRE;
 }
 
 static const struct session_ops lock_ops = {
@@ -266,6 +223,7 @@ static void start(struct grpc_call *call, const struct session_ops *ops)
         return;
     }
     session->value = is_lock(session) ? SLICE_LIT("") : session->value;
+    session->owns_key = true;
     session->step = STEP_GRANT;
     if (!session_grant(session)) {
         acquire(session);

@@ -39,6 +39,8 @@ struct range_source {
     size_t slice_offset;
     size_t slice_max; /* byte limit of the next slice */
     size_t charged;   /* bytes charged to the client's quota */
+    struct pinned_user pin;
+    uint64_t auth_epoch; /* of the last permission check */
     struct backend_view *view;
     struct env_job job;
     struct env_timer hold_timer;
@@ -98,6 +100,7 @@ static void range_source_free(struct range_source *rs)
         mvcc_plan_end(&rs->sc->plan);
     }
     buf_deinit(&rs->head);
+    buf_deinit(&rs->pin.name);
     service_call_end(rs->sc);
     mem_free(rs);
 }
@@ -215,6 +218,20 @@ static void on_hold_timer(struct env_timer *t)
     }
 }
 
+static int recheck(struct range_source *rs)
+{
+    struct service_call *sc = rs->sc;
+    struct auth_info identity;
+    if (rs->auth_epoch == sc->service->rechecks.epoch) {
+        return 0;
+    }
+    rs->auth_epoch = sc->service->rechecks.epoch;
+    int err = service_identify_pinned(rs->call, &rs->pin, &identity);
+    return err != 0 ? err
+                    : core_auth_check_read(sc->service->core, &identity, sc->range.key,
+                                           sc->range.range_end);
+}
+
 static int source_pull(struct grpc_source *src, uint8_t *dst, size_t max, size_t *out_n)
 {
     struct range_source *rs = container_of(src, struct range_source, source);
@@ -222,6 +239,7 @@ static int source_pull(struct grpc_source *src, uint8_t *dst, size_t max, size_t
     int err = rs->is_reading      ? ERR_AGAIN
               : rs->is_plan_ended ? ERR_RPC_READ_HOLD_EXPIRED
                                   : rs->job_err;
+    err = err == 0 ? recheck(rs) : err;
     if (err == 0) {
         hold_timer_restart(rs);
         rs->head_offset +=
@@ -242,6 +260,8 @@ static struct range_source *source_new(struct service_call *sc, const struct grp
     rs->source.ops = ops;
     rs->sc = sc;
     rs->call = sc->call;
+    rs->auth_epoch = sc->service->rechecks.epoch;
+    (void)service_pin(rs->call, &rs->pin);
     rs->slice_max = SLICE_FIRST_BYTES;
     rs->hold_timer.fire = on_hold_timer;
     rs->retry_timer.fire = on_retry_timer;

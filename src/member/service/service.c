@@ -21,6 +21,7 @@ struct service *service_create(const struct service_options *opts)
     logins_create(s);
     token_waits_create(s);
     require_leader_init(s);
+    rechecks_init(s);
     watches_create(s);
     lease_lists_create(s);
     sessions_create(s);
@@ -74,6 +75,7 @@ void service_stop(struct service *s)
     promotions_stop(s);
     lease_forwards_stop(s);
     require_leader_stop(s);
+    rechecks_stop(s);
     token_waits_stop(s);
     logins_stop(s);
     watches_stop(s);

@@ -148,6 +148,8 @@ void service_drain(struct service *s, void (*on_ended)(void *arg), void *arg);
 /* Ends the open watch, lock and election streams of a member that has diverged
  * (core_is_diverged). */
 void service_on_diverged(struct service *s);
+/* Authorizes the long-lived calls again (driver_config.on_auth_changed). */
+void service_on_auth_changed(struct service *s);
 
 /* ---- peer HTTP endpoints (peer-protocol 2.13); on_done runs once, possibly at once ---- */
 

@@ -19,6 +19,8 @@ static struct watchable_store *hub_of(const struct session *session)
     return driver_watch_hub(session->service->driver);
 }
 
+static void on_recheck(struct recheck *r, size_t *budget);
+
 /* ---- lifecycle ---- */
 
 static struct session **slot_of(struct grpc_call *call)
@@ -43,6 +45,7 @@ struct session *session_begin(struct grpc_call *call, const struct session_ops *
     session->call = call;
     session->msg = grpc_call_take_message(call);
     list_node_init(&session->in_woken);
+    recheck_init(&session->recheck, on_recheck);
     list_push_back(&s->sessions->all, &session->node);
     s->sessions->count++;
     *slot_of(call) = session;
@@ -77,6 +80,7 @@ struct session *session_begin_named(struct grpc_call *call, const struct session
 static void unwatch(struct session *session)
 {
     list_remove(&session->in_woken);
+    list_remove(&session->recheck.node);
     if (session->is_watching) {
         session->is_watching = false;
         watcher_remove(hub_of(session), &session->watcher);
@@ -88,9 +92,7 @@ void session_end(struct session *session)
     ensure(session->op == NULL);
     require_leader_remove(&session->leader);
     unwatch(session);
-    if (session->release != NULL) {
-        service_call_end(session->release);
-    }
+    buf_deinit(&session->pin.name);
     list_remove(&session->node);
     session->service->sessions->count--;
     rcbuf_unref(session->msg);
@@ -173,24 +175,18 @@ static void on_op_reply(struct service_call *sc)
     service_call_end(sc);
 }
 
-static struct service_call *call_with_arena(struct session *session,
-                                            void (*on_reply)(struct service_call *))
+static struct service_call *op_begin(struct session *session)
 {
+    ensure(session->op == NULL);
     struct service_call *sc =
-        service_call_begin(session->service, session->call, CORE_PROPOSE, on_reply);
+        service_call_begin(session->service, session->call, CORE_PROPOSE, on_op_reply);
     if (!sc->has_arena) {
         arena_init(&sc->arena, SERVICE_ARENA_BYTES);
         sc->has_arena = true;
     }
-    return sc;
-}
-
-static struct service_call *op_begin(struct session *session)
-{
-    ensure(session->op == NULL);
-    session->op = call_with_arena(session, on_op_reply);
-    session->op->owner = session;
-    return session->op;
+    sc->owner = session;
+    sc->pin = &session->pin;
+    return session->op = sc;
 }
 
 /* Completes the operation with an error, without submitting it. */
@@ -199,19 +195,6 @@ static void op_reject(struct session *session, int err)
     struct service_call *sc = session->op;
     sc->req.err = err;
     on_op_reply(sc);
-}
-
-/* Copies the caller's name into the operation's arena for the log entry. */
-static int set_proposal_user(struct session *session, struct service_call *sc)
-{
-    struct auth_info identity;
-    int err = service_identify(session->call, &identity);
-    if (err == 0 && identity.user.len > 0) {
-        const char *name = arena_strndup(&sc->arena, identity.user.data, identity.user.len);
-        sc->proposal.username = slice_make(name, identity.user.len);
-        sc->proposal.auth_revision = identity.revision;
-    }
-    return err;
 }
 
 static void op_propose(struct session *session, uint32_t which, struct slice body, uint64_t cost)
@@ -363,40 +346,24 @@ struct wire_op session_op_last(struct session *session, int64_t rev_max)
 /* ---- releasing ---- */
 
 /* The call has no owner, so its reply only frees it (call.c). */
-struct service_call *session_release_begin(struct session *session)
+void session_release(struct session *session)
 {
-    struct service_call *sc = call_with_arena(session, NULL);
-    /* on failure, the permission check at apply time decides */
-    (void)!set_proposal_user(session, sc);
-    return sc;
-}
-
-static void release_submit(struct service_call *sc, uint32_t which, const struct buf *body)
-{
-    sc->proposal.which = which;
-    sc->proposal.body = buf_slice(body);
-    service_call_submit(sc);
-    sc->call = NULL;
-}
-
-void session_release_delete(struct service_call *sc, const struct session *session)
-{
-    struct buf body = BUF_INIT;
-    const struct wire_delete_req del = {.key = buf_slice(&session->key)};
-    wire_delete_req_encode(&body, &del);
-    release_submit(sc, WIRE_INTERNAL_DELETE_RANGE, &body);
-    buf_deinit(&body);
-}
-
-void session_release_resign(struct service_call *sc, const struct session *session)
-{
+    struct service_call *sc =
+        service_call_begin(session->service, session->call, CORE_PROPOSE, NULL);
     struct buf body = BUF_INIT;
     struct wire_compare compare = created_at(buf_slice(&session->key), session->rev);
     struct wire_op op = {.kind = WIRE_OP_DELETE, .del = {.key = buf_slice(&session->key)}};
     const struct wire_txn_req txn = {
         .compares = &compare, .compare_count = 1, .success = &op, .success_count = 1};
     wire_txn_req_encode(&body, &txn);
-    release_submit(sc, WIRE_INTERNAL_TXN, &body);
+    sc->proposal.which = WIRE_INTERNAL_TXN;
+    sc->proposal.body = buf_slice(&body);
+    if (core_auth_is_enabled(session->service->core)) {
+        sc->proposal.username = SLICE_LIT(AUTH_ROOT);
+        sc->proposal.auth_revision = UINT64_MAX; /* further changes of users must not reject it */
+    }
+    service_call_submit(sc);
+    sc->call = NULL;
     buf_deinit(&body);
 }
 
@@ -426,9 +393,34 @@ static void wake(struct session *session, int err)
     }
 }
 
+/* Ends the wait if the caller has lost its permission. */
+static void authorize_wait(struct session *session)
+{
+    struct service *s = session->service;
+    struct auth_info identity;
+    recheck_mark_current(s, &session->recheck);
+    int err = service_identify_pinned(session->call, &session->pin, &identity);
+    err = err == 0 ? service_check_watcher(s, &identity, &session->watcher) : err;
+    if (err == 0 && session->owns_key) {
+        err = core_auth_check_write(s->core, &identity, buf_slice(&session->key));
+    }
+    if (err != 0 && !list_node_is_linked(&session->in_woken)) {
+        wake(session, err);
+    }
+}
+
+static void on_recheck(struct recheck *r, size_t *budget)
+{
+    (void)budget;
+    authorize_wait(container_of(r, struct session, recheck));
+}
+
 static bool on_deliver(struct watcher *w, const struct watch_delivery *d)
 {
     struct session *session = container_of(w, struct session, watcher);
+    if (session->recheck.epoch != session->service->rechecks.epoch) {
+        authorize_wait(session);
+    }
     if (list_node_is_linked(&session->in_woken)) {
         return true;
     }
@@ -466,6 +458,7 @@ void session_watch(struct session *session, struct slice key, struct slice end, 
                                         .no_delete = (events & SESSION_DELETES) == 0};
     watcher_add(hub, &session->stream, &session->watcher, key, end, rev);
     session->is_watching = true;
+    authorize_wait(session);
     if (!session->watcher.is_synced) {
         driver_watch_kick(session->service->driver);
     }

@@ -9,7 +9,7 @@
  *     begin -> [operation -> on_result | watch -> on_wake]* -> respond, end
  *
  * The last action of each step is to start one operation (session_txn, session_grant,
- * session_delete) or one watch (session_watch). Operations use the caller's credentials, as in KV.
+ * session_delete) or one watch (session_watch). Operations act as the caller (struct pinned_user).
  * A rejected operation may call on_result, and so end the session, before the function that starts
  * it returns. Watchers cannot be added or removed during event delivery, so on_wake is deferred to
  * the end of the loop iteration.
@@ -48,8 +48,7 @@ struct session_ops {
     void (*on_wake)(struct session *session, int err);
     /* Receives watch events. Returns true to end the wait. If NULL, any event ends it. */
     bool (*on_events)(struct session *session, const struct watch_delivery *d);
-    /* The client has disconnected. This is the last chance to use the call for
-     * session_release_begin. Returning true keeps the in-flight operation: on_result then runs with
+    /* The client has disconnected. Returning true keeps the in-flight operation: on_result then runs with
      * a NULL call and must end the session. */
     bool (*on_disconnect)(struct session *session);
 };
@@ -68,12 +67,14 @@ struct session {
     int64_t rev;                  /* revision of `key` */
     int64_t header_rev;           /* for the response header */
     unsigned step;                /* state of the method's state machine */
-    int err;                      /* for use by the method */
     struct require_leader leader; /* used by Observe */
-    struct service_call *release; /* prepared before the client disconnected */
+    bool is_queued;               /* this call created `key`, or has seen an older one */
+    bool owns_key;                /* a wait also needs the permission to write `key` */
 
     /* Private to session.c. */
     struct service_call *op; /* the operation in flight or being built */
+    struct pinned_user pin;
+    struct recheck recheck; /* registered while it is watching */
     struct watch_stream stream;
     struct watcher watcher;
     struct list_node in_woken;
@@ -141,20 +142,16 @@ struct wire_op session_op_first(struct session *session);
  * `rev_max`. */
 struct wire_op session_op_last(struct session *session, int64_t rev_max);
 
-/* Prepares a fire-and-forget proposal that removes the session's key. Call it while the client is
- * connected, because it captures the caller's identity. The proposal can be submitted later. */
-struct service_call *session_release_begin(struct session *session);
-/* Submits `sc` as an unconditional delete of the key. */
-void session_release_delete(struct service_call *sc, const struct session *session);
-/* Submits `sc` as a delete that applies only if the key was created at the session's `rev`. */
-void session_release_resign(struct service_call *sc, const struct session *session);
+/* Proposes to delete the session's key if it was created at the session's `rev`, without waiting
+ * for the result. It acts as root, because the caller may have lost its permission. */
+void session_release(struct session *session);
 
 /* ---- waiting ---- */
 
 enum session_event { SESSION_PUTS = 1, SESSION_DELETES = 2 };
 
 /* Watches [key, end) from revision `rev`. `events` is a mask of enum session_event. on_wake may
- * receive ERR_RPC_COMPACTED, or ERR_RPC_TOO_MANY_REQUESTS at LIMIT_WATCHES. */
+ * receive ERR_RPC_COMPACTED, a permission error, or ERR_RPC_TOO_MANY_REQUESTS at LIMIT_WATCHES. */
 void session_watch(struct session *session, struct slice key, struct slice end, int64_t rev,
                    unsigned events);
 

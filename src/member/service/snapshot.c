@@ -45,6 +45,8 @@ struct snapshot {
     struct service *service;
     struct grpc_call *call; /* NULL after the client has disconnected */
     struct backend_view *view;
+    struct pinned_user pin;
+    uint64_t auth_epoch; /* of the last permission check */
     struct bolt_scrub scrub;
     struct sha256 *sha;
     /* being read or sent; the stream may still reference the previous one */
@@ -75,6 +77,7 @@ static void snapshot_free(struct snapshot *sn)
     bolt_scrub_deinit(&sn->scrub);
     backend_view_release(sn->view);
     rcbuf_unref(sn->chunk);
+    buf_deinit(&sn->pin.name);
     mem_free(sn);
 }
 
@@ -253,9 +256,28 @@ static void send_digest(struct snapshot *sn)
     grpc_call_finish(call);
 }
 
+static int recheck(struct snapshot *sn)
+{
+    struct core *core = sn->service->core;
+    struct auth_info identity;
+    if (sn->auth_epoch == sn->service->rechecks.epoch) {
+        return 0;
+    }
+    sn->auth_epoch = sn->service->rechecks.epoch;
+    int err = service_identify_pinned(sn->call, &sn->pin, &identity);
+    return err != 0 ? err : core_auth_check_root(core, &identity);
+}
+
 static void send_some(struct snapshot *sn)
 {
     struct rcbuf *chunk = sn->chunk;
+    int err = recheck(sn);
+    if (err != 0) {
+        struct grpc_call *call = sn->call;
+        snapshot_end(sn);
+        service_reject(call, err);
+        return;
+    }
     while (sn->chunk_offset < chunk->len && grpc_call_can_send(sn->call)) {
         size_t n = chunk->len - sn->chunk_offset;
         n = n < SNAPSHOT_MESSAGE_BYTES ? n : (size_t)SNAPSHOT_MESSAGE_BYTES;
@@ -320,6 +342,8 @@ static void on_view(struct service_call *sc)
     sn->service = s;
     sn->call = call;
     sn->view = sc->view.view;
+    sn->auth_epoch = sc->method_data;
+    (void)service_pin(call, &sn->pin);
     bolt_scrub_init(&sn->scrub);
     sn->sha = sha256_create();
     sn->stall_timer.fire = on_stall;
@@ -339,7 +363,10 @@ void snapshot_on_message(struct grpc_call *call, struct slice msg)
 {
     (void)msg;
     if (service_authorize_root_raw(call)) {
-        service_call_submit(service_call_begin(grpc_call_service(call), call, CORE_VIEW, on_view));
+        struct service_call *sc =
+            service_call_begin(grpc_call_service(call), call, CORE_VIEW, on_view);
+        sc->method_data = sc->service->rechecks.epoch;
+        service_call_submit(sc);
     }
 }
 

@@ -17,7 +17,6 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/map.h"
-#include "base/scramble.h"
 #include "http/client_quota.h"
 #include "mvcc/watch.h"
 #include "service/internal.h"
@@ -38,7 +37,6 @@ struct watches {
     struct watchable_store *hub;
     struct list streams;
     size_t count;
-    uint64_t id_seed;
     struct env_timer budget_timer; /* renews the budgets in the next loop iteration */
     struct list throttled;         /* streams paused until the create budget is renewed */
     struct list ended;             /* ended streams whose watches are not all removed yet */
@@ -64,7 +62,11 @@ struct watch_call {
     struct env_timer progress;
     size_t progress_watches;
     struct require_leader leader;
-    bool is_paused; /* requests are paused because the output is full */
+    struct pinned_user pin;
+    struct recheck recheck;
+    uint64_t scan_epoch; /* for which `unchecked` counts */
+    size_t unchecked;    /* watches at the front of stream.watchers */
+    bool is_paused;      /* requests are paused because the output is full */
 };
 
 struct client_watch {
@@ -202,7 +204,8 @@ static bool on_deliver(struct watcher *w, const struct watch_delivery *d)
 {
     struct client_watch *cw = container_of(w, struct client_watch, w);
     struct watch_call *wc = call_of(w->stream);
-    if (!grpc_call_can_send_parts(wc->call, d->bytes)) {
+    if (wc->recheck.epoch != wc->watches->service->rechecks.epoch ||
+        !grpc_call_can_send_parts(wc->call, d->bytes)) {
         return false;
     }
     if (!has_quota_for(wc, d->unshared_bytes)) {
@@ -386,14 +389,9 @@ static void on_budget_timer(struct env_timer *t)
 
 /* ---- create and cancel ---- */
 
-static uint64_t id_key(const struct watch_call *wc, int64_t id)
-{
-    return scramble_id(id, wc->watches->id_seed);
-}
-
 static int64_t id_next(struct watch_call *wc)
 {
-    while (map_get(&wc->by_id, id_key(wc, wc->next_id)) != NULL) {
+    while (map_get(&wc->by_id, (uint64_t)wc->next_id) != NULL) {
         wc->next_id++;
     }
     return wc->next_id++;
@@ -436,14 +434,28 @@ static const char *create_error(struct watch_call *wc, const struct wire_watch_r
     if (req->range_end.len > 0 && !is_open_end && slice_compare(req->key, req->range_end) >= 0) {
         return "mvcc: watcher range is empty";
     }
-    if (req->watch_id != 0 && map_get(&wc->by_id, id_key(wc, req->watch_id)) != NULL) {
+    if (req->watch_id != 0 && map_get(&wc->by_id, (uint64_t)req->watch_id) != NULL) {
         return "mvcc: duplicate watch ID provided on the WatchStream";
     }
     return quota_acquire(wc, weight_of(req)) ? NULL : err_text(ERR_RPC_TOO_MANY_REQUESTS);
 }
 
-/* Returns NULL if the stream's user may watch the range. Otherwise returns the cancel reason,
- * formatted like an error of etcd's client. */
+/* Returns NULL for 0, and otherwise the cancel reason, formatted like an error of etcd's client. */
+static const char *denial_text(int err)
+{
+    switch (err) {
+    case 0: return NULL;
+    case ERR_RPC_INVALID_AUTH_TOKEN:
+        return "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token";
+    case ERR_RPC_AUTH_OLD_REVISION:
+        return "rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old";
+    case ERR_RPC_USER_EMPTY:
+        return "rpc error: code = InvalidArgument desc = etcdserver: user name is empty";
+    default: return "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
+    }
+}
+
+/* Returns NULL if the stream's user may watch the range. A new watch needs a valid token. */
 static const char *permission_error(struct watch_call *wc, const struct wire_watch_req *req)
 {
     struct core *core = wc->watches->service->core;
@@ -455,17 +467,12 @@ static const char *permission_error(struct watch_call *wc, const struct wire_wat
     if (err == 0) {
         err = core_auth_check_read(core, &identity, req->key, req->range_end);
     }
-    switch (err) {
-    case 0: return NULL;
-    case ERR_RPC_INVALID_AUTH_TOKEN:
+    if (err == 0) {
+        (void)service_pin(wc->call, &wc->pin);
+    } else if (err == ERR_RPC_INVALID_AUTH_TOKEN) {
         creates_charge(wc, CREATES_PER_BAD_TOKEN);
-        return "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token";
-    case ERR_RPC_AUTH_OLD_REVISION:
-        return "rpc error: code = InvalidArgument desc = etcdserver: revision of auth store is old";
-    case ERR_RPC_USER_EMPTY:
-        return "rpc error: code = InvalidArgument desc = etcdserver: user name is empty";
-    default: return "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
     }
+    return denial_text(err);
 }
 
 static void create(struct watch_call *wc, struct wire_watch_req *req)
@@ -495,7 +502,7 @@ static void create(struct watch_call *wc, struct wire_watch_req *req)
     cw->w.no_put = req->no_put;
     cw->w.no_delete = req->no_delete;
     cw->w.accepts_blocks = true;
-    map_put(&wc->by_id, id_key(wc, cw->id), cw);
+    map_put(&wc->by_id, (uint64_t)cw->id, cw);
     watcher_add(wc->watches->hub, &wc->stream, &cw->w, req->key, req->range_end, req->start_rev);
     struct wire_watch_resp r = response_make(wc, cw->id, current_rev(wc));
     r.created = true;
@@ -515,18 +522,53 @@ static void watch_end(struct watch_call *wc, struct client_watch *cw)
     }
     quota_release(wc, cw->weight);
     watcher_remove(wc->watches->hub, &cw->w);
-    map_remove(&wc->by_id, id_key(wc, cw->id));
+    map_remove(&wc->by_id, (uint64_t)cw->id);
     mem_free(cw);
 }
 
-static void cancel(struct watch_call *wc, int64_t id)
+/* `reason` may be NULL. */
+static void cancel(struct watch_call *wc, int64_t id, const char *reason)
 {
-    struct client_watch *cw = map_get(&wc->by_id, id_key(wc, id));
+    struct client_watch *cw = map_get(&wc->by_id, (uint64_t)id);
     if (cw != NULL) {
         watch_end(wc, cw);
         struct wire_watch_resp r = response_make(wc, id, current_rev(wc));
         r.canceled = true;
+        r.cancel_reason = reason != NULL ? slice_cstr(reason) : SLICE_NULL;
         response_send(wc, &r);
+    }
+}
+
+/* Cancels the watches that the stream's user may no longer read. Meanwhile, on_deliver holds back
+ * the events of all its watches. */
+static void on_recheck(struct recheck *r, size_t *budget)
+{
+    struct watch_call *wc = container_of(r, struct watch_call, recheck);
+    struct service *s = wc->watches->service;
+    struct list *all = &wc->stream.watchers;
+    struct auth_info identity;
+    int err = list_is_empty(all) ? 0 : service_identify_pinned(wc->call, &wc->pin, &identity);
+    if (list_is_empty(all) || (err == 0 && core_auth_check_read(s->core, &identity, SLICE_LIT("\0"),
+                                                                SLICE_LIT("\0")) == 0)) {
+        wc->unchecked = 0;
+    } else if (wc->scan_epoch != s->rechecks.epoch) {
+        wc->scan_epoch = s->rechecks.epoch;
+        wc->unchecked = wc->stream.count;
+    }
+    for (; wc->unchecked > 0 && *budget > 0 && !list_is_empty(all); wc->unchecked--, --*budget) {
+        struct client_watch *cw = LIST_ENTRY(list_first(all), struct client_watch, w.in_stream);
+        list_remove(&cw->w.in_stream);
+        list_push_back(all, &cw->w.in_stream);
+        int denial = err != 0 ? err : service_check_watcher(s, &identity, &cw->w);
+        if (denial != 0) {
+            cancel(wc, cw->id, denial_text(denial));
+        }
+    }
+    if (wc->unchecked == 0 || list_is_empty(all)) {
+        recheck_mark_current(s, r);
+        if (grpc_call_can_send(wc->call)) {
+            watch_on_writable(wc->call);
+        }
     }
 }
 
@@ -551,6 +593,8 @@ static void watch_on_start(struct grpc_call *call)
     wc->progress.fire = on_progress;
     wc->quota_timer.fire = on_quota_timer;
     require_leader_add(watches->service, call, &wc->leader, on_leader_lost);
+    recheck_init(&wc->recheck, on_recheck);
+    recheck_mark_current(watches->service, &wc->recheck);
     list_push_back(&watches->streams, &wc->node);
     watches->count++;
     *call_slot(call) = wc;
@@ -570,6 +614,8 @@ static void call_end(struct watch_call *wc)
     }
     quota_release(wc, wc->weight);
     require_leader_remove(&wc->leader);
+    list_remove(&wc->recheck.node);
+    buf_deinit(&wc->pin.name);
     list_remove(&wc->node);
     watches->count--;
     map_deinit(&wc->by_id);
@@ -592,7 +638,7 @@ static void watch_on_message(struct grpc_call *call, struct slice msg)
     }
     switch (req.kind) {
     case WIRE_WATCH_CREATE: create(wc, &req); break;
-    case WIRE_WATCH_CANCEL: cancel(wc, req.watch_id); break;
+    case WIRE_WATCH_CANCEL: cancel(wc, req.watch_id, NULL); break;
     case WIRE_WATCH_PROGRESS:
         creates_charge(wc, 1 + wc->stream.count / SCANS_PER_CREATE); /* it scans every watch */
         progress_respond(wc);
@@ -672,8 +718,9 @@ void watches_create(struct service *s)
     list_init(&watches->ended);
     watches->budget_timer.fire = on_budget_timer;
     struct env_rand *rand = driver_env(s->driver)->rand;
-    rand->ops->fill(rand, &watches->id_seed, sizeof(watches->id_seed));
-    watchable_seed(watches->hub, watches->id_seed);
+    uint64_t seed;
+    rand->ops->fill(rand, &seed, sizeof(seed));
+    watchable_seed(watches->hub, seed);
     s->watches = watches;
 }
 

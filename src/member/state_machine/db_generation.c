@@ -187,7 +187,6 @@ int db_generation_load(struct db_generation *e, uint64_t seed, struct buf *error
         .backend = e->backend,
         .bucket_lease = SCHEMA_LEASE,
         .min_ttl_s = opts->lease_min_ttl_s,
-        .hash_seed = seed,
         .is_checkpointing = opts->lease_checkpoints,
         .checkpoint_ms = opts->lease_checkpoint_ms,
     };

@@ -82,7 +82,7 @@ void db_generation_init(struct db_generation *e, const struct db_generation_opti
  * even after a failure. */
 MUST_USE int db_generation_open(struct db_generation *e, struct buf *error);
 /* Loads leases, keys, users and roles, after db_generation_open. `seed` is used for
- * lessor_options.hash_seed and for index file IDs. Reports errors like db_generation_open. */
+ * index file IDs. Reports errors like db_generation_open. */
 MUST_USE int db_generation_load(struct db_generation *e, uint64_t seed, struct buf *error);
 /* Frees `schema`, once the state machine has been created from it. */
 void db_generation_schema_drop(struct db_generation *e);

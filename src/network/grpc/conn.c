@@ -36,7 +36,7 @@ static void on_begin(void *arg, struct h2_stream *st)
 /* ---- pings ---- */
 
 /* grpc-go's keepalive enforcement: a ping too soon after the previous one is a strike, unless the
- * server sent headers or data in between. */
+ * server sent headers or data in between. Unlike in etcd, a connection needs no stream. */
 static void enforce_ping_policy(struct grpc_conn *c)
 {
     uint64_t last = c->last_ping_ms;
@@ -45,9 +45,7 @@ static void enforce_ping_policy(struct grpc_conn *c)
         c->ping_strikes = 0;
         return;
     }
-    uint64_t min_ms = h2_session_stream_count(c->h2) > 0 ? c->server->opts.ping_min_interval_ms
-                                                         : (uint64_t)GRPC_PING_IDLE_MS;
-    if (last == 0 || c->now_ms - last >= min_ms) {
+    if (last == 0 || c->now_ms - last >= c->server->opts.ping_min_interval_ms) {
         return;
     }
     if (++c->ping_strikes > GRPC_PING_STRIKES_MAX) {
@@ -151,7 +149,9 @@ int grpc_conn_create(struct grpc_server *s, const struct grpc_conn_options *opts
     c->server = s;
     c->ops = ops;
     c->arg = arg;
-    c->is_mixed = opts->is_mixed;
+    c->is_mixed = opts->is_mixed || opts->is_http_only;
+    c->is_http_only = opts->is_http_only;
+    c->is_grpc_only = opts->is_grpc_only || ops->on_http_request == NULL;
     c->quota = opts->quota;
     c->yield_at_ns = UINT64_MAX;
     list_init(&c->ready);

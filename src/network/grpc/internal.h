@@ -34,7 +34,6 @@ enum {
     GRPC_INLINE_PARTS = 4,
     GRPC_REF_MIN = 2 << 10, /* smaller parts are copied instead of referenced */
     GRPC_PING_STRIKES_MAX = 2,
-    GRPC_PING_IDLE_MS = 2 * 3600 * 1000, /* minimum ping interval while no stream is open */
 };
 
 enum out_kind { OUT_COPIED, OUT_REF, OUT_SOURCE };
@@ -165,6 +164,7 @@ struct grpc_conn {
     char *peer;
     char *common_name; /* NULL without TLS */
     bool is_mixed;
+    bool is_http_only, is_grpc_only;
     bool is_dirty;      /* on_want_write was called since the last send */
     bool is_in_session; /* inside recv or send, which check for output themselves */
     enum grpc_drain drain;

@@ -298,11 +298,13 @@ static struct grpc_route *route(struct grpc_call *call, struct grpc_error *e)
     return entry;
 }
 
-/* TLS ports also serve plain HTTP: any request whose content type lacks "application/grpc". */
+/* TLS ports also serve plain HTTP: any request whose content type lacks "application/grpc".
+ * Plaintext ports do so for methods other than POST, such as a health check. */
 static bool is_http_request(const struct grpc_call *call)
 {
-    if (!call->conn->is_mixed) {
-        return false;
+    const struct grpc_conn *c = call->conn;
+    if (c->is_http_only || (!c->is_mixed && (call->headers.is_post || c->is_grpc_only))) {
+        return c->is_http_only;
     }
     struct slice type = grpc_call_metadata(call, "content-type");
     return type.len == 0 || memmem(type.data, type.len, "application/grpc", 16) == NULL;

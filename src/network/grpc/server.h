@@ -67,6 +67,8 @@ struct grpc_conn_ops {
 
 struct grpc_conn_options {
     bool is_mixed;              /* TLS port: also serves plain HTTP requests; no ping policy */
+    bool is_http_only;          /* serves no gRPC */
+    bool is_grpc_only;          /* plaintext: serves not even a health check over HTTP */
     const char *peer;           /* copied */
     const char *common_name;    /* copied; NULL without TLS */
     struct client_quota *quota; /* outlives the connection; NULL: no quota */

@@ -283,12 +283,14 @@ static const struct grpc_conn_ops h2_ops = {
 
 static bool start_h2(struct net_conn *c)
 {
-    if ((c->listener->opts.accept & NET_ACCEPT_GRPC) == 0 || c->server->opts.grpc == NULL) {
+    if (c->server->opts.grpc == NULL) {
         return false;
     }
     struct net_tls *tls = c->transport.tls;
     struct grpc_conn_options o = {
         .is_mixed = tls != NULL,
+        .is_http_only = (c->listener->opts.accept & NET_ACCEPT_GRPC) == 0,
+        .is_grpc_only = (c->listener->opts.accept & NET_ACCEPT_HTTP) == 0,
         .peer = c->peer,
         .common_name = tls != NULL ? tls->ops->peer_common_name(tls) : NULL,
         .quota = &c->quota,

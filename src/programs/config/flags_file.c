@@ -255,6 +255,9 @@ static void set_value(struct reader *r, enum flag_id id, const struct yaml_value
         set_list(r, id, v);
     } else if (strcmp(type, "string") == 0 && v->kind == YAML_VALUE_STRING) {
         set_text(r, id, v);
+    } else if (flag_spec(id)->type == FLAG_DURATION && v->kind == YAML_VALUE_STRING &&
+               gocompat_parse_duration(v->text, &(int64_t){0}) == 0) {
+        set_text(r, id, v); /* etcd accepts only nanoseconds */
     } else if (strcmp(type, "bool") == 0 && v->kind == YAML_VALUE_BOOL) {
         set_plain(r, id, (const char *)v->text.data);
     } else if (strcmp(type, "bool") != 0 && strcmp(type, "string") != 0 && !is_list_flag(id) &&

@@ -40,8 +40,7 @@ static const struct {
     {"gateway start [flags]", "Forward TCP connections to the members of a cluster."},
     {"grpc-proxy start [flags]",
      "Start a gRPC proxy that forwards requests and coalesces watches."},
-    {"--config-file FILE", "Read the settings from a YAML or JSON file, with durations as integer "
-                           "nanoseconds. Other flags "
+    {"--config-file FILE", "Read the settings from a YAML or JSON file. Other flags "
                            "and environment variables are ignored, except the variables of Cairn's "
                            "own settings (CAIRN_*)."},
 };
@@ -154,8 +153,9 @@ static const char man_tail[] =
     "DATA-DIR/member/snap/*.snap: raft snapshots.\n.PP\n"
     "A configuration file (--config-file, ETCD_CONFIG_FILE) is a YAML or JSON mapping; with it, "
     "other "
-    "flags and the variables of etcd's settings are ignored. Durations in it are integers in "
-    "nanoseconds.\n"
+    "flags and the variables of etcd's settings are ignored. A duration in it has a unit, as in "
+    "1m, "
+    "or is an integer in nanoseconds.\n"
     ".SH SIGNALS\n"
     "SIGTERM and SIGINT shut the member down gracefully; it then terminates by the same signal. "
     "Before the member is ready, they terminate it immediately. SIGHUP reloads the TLS files, and "

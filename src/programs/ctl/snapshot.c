@@ -30,7 +30,7 @@ struct save {
     uint64_t start_ms;
     uint64_t shown_ms; /* time of the last progress line, or 0 */
     bool has_begun;
-    bool has_others;  /* other endpoints can be tried */
+    bool may_be_stale;
     bool is_final;    /* another endpoint would fail too */
     char version[32]; /* storage version; "" before 3.6 */
 };
@@ -110,6 +110,27 @@ static int fail_fetch(struct ctl *c, bool has_begun)
                     client_code_name(e->code), buf_cstr(&e->desc));
 }
 
+/* A member serves a snapshot even without a quorum, which is a way to recover. A linearizable read
+ * shows that it has all acknowledged writes. It also bounds the wait for the connection. */
+static int confirm_current(struct save *s, struct client *client)
+{
+    struct ctl *c = s->c;
+    struct buf reply = BUF_INIT;
+    const struct client_request req = {
+        .method = "/etcdserverpb.KV/Range",
+        .body = SLICE_LIT("\x0a\x01\x00\x48\x01"), /* counts one key */
+        .is_read = true,
+        .timeout_ms = (uint64_t)cli_number(c->cli, "dial-timeout") / 1000000};
+    int err = client_sync_call(client, &c->runner, &req, &reply, &c->error);
+    buf_deinit(&reply);
+    if (err != 0 && !client_endpoint_at(client, 0).is_up) {
+        ctl_explain_error(c, client, req.method);
+        return cli_fail(&c->fail, CLI_RC_INTERRUPTED, "%s", buf_cstr(&c->error.text));
+    }
+    s->may_be_stale = err != 0;
+    return 0;
+}
+
 static int fetch(struct save *s, struct client *client)
 {
     struct ctl *c = s->c;
@@ -117,7 +138,7 @@ static int fetch(struct save *s, struct client *client)
     struct client_request req = {
         .method = "/etcdserverpb.Maintenance/Snapshot",
         .is_read = true,
-        .no_wait = s->has_others,
+        .no_wait = true,
         .timeout_ms = cli_is_changed(c->cli, "command-timeout") ? ctl_timeout_ms(c) : 0};
     log_info("opened snapshot stream; downloading");
     int err = client_sync_stream(client, &c->runner, &req, on_chunk, s, &c->error);
@@ -235,7 +256,8 @@ static int save_to(struct save *s, struct client *client)
     }
     log_info("created temporary db file", LOG_STR("path", s->part));
     s->start_ms = env_mono_ms(c->env);
-    int rc = fetch(s, client);
+    int rc = confirm_current(s, client);
+    rc = rc != 0 ? rc : fetch(s, client);
     rc = rc != 0 ? rc : finish(s);
     if (s->file != NULL) {
         s->file->ops->close(s->file);
@@ -260,7 +282,6 @@ static int save_from_any(struct save *s)
                 LOG_STR("endpoint", from->endpoint),
                 LOG_STR("role", ctl_endpoint_rank_text(from->rank)));
         s->endpoint = from->endpoint;
-        s->has_others = true;
         rc = save_to(s, from->client);
         if (rc == 0 || s->is_final) {
             break;
@@ -306,6 +327,13 @@ int ctl_run_snapshot_save(struct cli_ctx *ctx)
     rc = c->endpoint_count > 1 ? save_from_any(&s) : save_from_one(&s);
     if (rc == CLI_RC_BAD_CONNECTION || rc == CLI_RC_ERROR) {
         return c->fail.rc = CLI_RC_INTERRUPTED;
+    }
+    if (rc == 0 && s.may_be_stale) {
+        log_warn(
+            "the snapshot may lack recent writes: its member could not confirm that it is "
+            "current. It may have no leader, lag, or be a learner. If a quorum is running, save "
+            "the snapshot again with all members in --endpoints",
+            LOG_STR("endpoint", s.endpoint));
     }
     if (rc == 0) {
         buf_printf(&c->out, "Snapshot saved at %s\n", s.path);

@@ -2,7 +2,6 @@
 #include "proxy/upstream.h"
 
 #include "base/backoff.h"
-#include "base/hash.h"
 #include "proxy/namespace.h"
 
 enum feed_state { FEED_UNSENT, FEED_CREATING, FEED_ACTIVE };
@@ -52,7 +51,7 @@ static struct upstream_topic *topic_get(struct upstream *h, const struct wire_wa
 {
     struct buf params = BUF_INIT;
     params_encode(q, &params);
-    uint64_t hash = fnv1a64_update(h->seed, params.data, params.len);
+    uint64_t hash = map_key_of(buf_slice(&params));
     struct upstream_topic *first = map_get(&h->topics, hash);
     for (struct upstream_topic *t = first; t != NULL; t = t->chain) {
         if (slice_equal(buf_slice(&t->params), buf_slice(&params))) {
@@ -598,7 +597,6 @@ static void on_progress_due(struct env_timer *t)
 void upstream_init(struct upstream *h, struct proxy_cluster *cluster,
                    const struct upstream_ops *ops)
 {
-    struct env_rand *rand = cluster->env->rand;
     h->cluster = cluster;
     h->ops = ops;
     h->reconnect.fire = on_reconnect;
@@ -609,7 +607,6 @@ void upstream_init(struct upstream *h, struct proxy_cluster *cluster,
     list_init(&h->active);
     map_init(&h->by_id);
     map_init(&h->topics);
-    rand->ops->fill(rand, &h->seed, sizeof(h->seed));
 }
 
 void upstream_deinit(struct upstream *h)

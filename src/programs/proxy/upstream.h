@@ -87,9 +87,8 @@ struct upstream {
     struct env_timer progress;
     struct list unsent, creating, active; /* feeds by state */
     size_t feed_count;
-    struct map by_id;  /* active feeds by watch ID */
-    struct map topics; /* by hash of their parameters */
-    uint64_t seed;
+    struct map by_id;          /* active feeds by watch ID */
+    struct map topics;         /* by hash of their parameters */
     struct wire_header header; /* the latest one that named the store's revision */
     uint64_t events_shared;    /* deliveries beyond the first per event (metric) */
 };

@@ -2,9 +2,7 @@
 #include "proxy/watch.h"
 
 #include "base/bytes.h"
-#include "base/hash.h"
 #include "base/limits.h"
-#include "base/scramble.h"
 #include "http/client_quota.h"
 #include "proxy/upstream.h"
 #include "proxy/namespace.h"
@@ -47,11 +45,6 @@ static struct watch *watch_of(struct upstream_watch *w)
     return container_of(w, struct watch, w);
 }
 
-static uint64_t id_key(const struct stream *s, int64_t id)
-{
-    return scramble_id(id, s->upstream->seed);
-}
-
 static void defer_stream(struct stream *s);
 
 /* ---- responses ---- */
@@ -82,8 +75,8 @@ static void reject_create(struct stream *s, const char *reason)
 static void watch_free(struct watch *w)
 {
     struct stream *s = w->stream;
-    if (map_get(&s->by_id, id_key(s, w->id)) == w) {
-        (void)map_remove(&s->by_id, id_key(s, w->id));
+    if (map_get(&s->by_id, (uint64_t)w->id) == w) {
+        (void)map_remove(&s->by_id, (uint64_t)w->id);
     }
     list_remove(&w->node);
     s->all->count--;
@@ -101,7 +94,7 @@ static void watch_end(struct watch *w)
 
 static int64_t id_next(struct stream *s)
 {
-    while (map_get(&s->by_id, id_key(s, s->next_id)) != NULL) {
+    while (map_get(&s->by_id, (uint64_t)s->next_id) != NULL) {
         s->next_id++;
     }
     return s->next_id++;
@@ -115,7 +108,7 @@ static void on_control(struct upstream_watch *hw, const struct wire_watch_resp *
     bool is_rejection = r->created && r->canceled;
     if (r->created && !is_rejection) { /* a rejected watch uses no ID */
         w->id = w->id != 0 ? w->id : id_next(s);
-        (void)map_put(&s->by_id, id_key(s, w->id), w);
+        (void)map_put(&s->by_id, (uint64_t)w->id, w);
     }
     own.watch_id = is_rejection ? UPSTREAM_WATCH_ID_ALL : w->id;
     if (s->creating == w) {
@@ -170,20 +163,9 @@ static void on_progress(struct upstream *h, const struct wire_watch_resp *r)
 
 /* ---- ending streams ---- */
 
-/* Clients choose their tokens, so the hash is keyed. */
-static uint64_t identity_key(const struct proxy_watches *all, const struct buf *identity)
-{
-    uint8_t digest[SHA256_BYTES];
-    struct sha256 *sha = sha256_create();
-    sha256_update(sha, &all->seed, sizeof(all->seed));
-    sha256_update(sha, identity->data, identity->len);
-    sha256_finish(sha, digest);
-    return load_le64(digest);
-}
-
 static void identity_forget(struct proxy_watches *all, const struct upstream *h)
 {
-    uint64_t key = identity_key(all, &h->identity);
+    uint64_t key = map_key_of(buf_slice(&h->identity));
     if (map_get(&all->by_identity, key) == h) {
         (void)map_remove(&all->by_identity, key);
     }
@@ -315,7 +297,7 @@ static struct upstream *upstream_get(struct proxy_watches *all, const struct grp
 {
     struct buf identity = BUF_INIT;
     identity_encode(call, &identity);
-    uint64_t key = identity_key(all, &identity);
+    uint64_t key = map_key_of(buf_slice(&identity));
     struct upstream *h = map_get(&all->by_identity, key);
     if (h != NULL && slice_equal(buf_slice(&h->identity), buf_slice(&identity))) {
         buf_deinit(&identity);
@@ -352,7 +334,7 @@ static void create(struct stream *s, struct wire_watch_req *q)
 {
     struct slice prefix = s->all->cluster->prefix;
     struct buf key = BUF_INIT, end = BUF_INIT;
-    if (q->watch_id != 0 && map_get(&s->by_id, id_key(s, q->watch_id)) != NULL) {
+    if (q->watch_id != 0 && map_get(&s->by_id, (uint64_t)q->watch_id) != NULL) {
         reject_create(s, "mvcc: duplicate watch ID provided on the WatchStream");
         return;
     }
@@ -386,7 +368,7 @@ static void create(struct stream *s, struct wire_watch_req *q)
 
 static void cancel(struct stream *s, int64_t id)
 {
-    struct watch *w = map_get(&s->by_id, id_key(s, id));
+    struct watch *w = map_get(&s->by_id, (uint64_t)id);
     if (w != NULL) {
         watch_end(w);
         respond(s, &(struct wire_watch_resp){.has_header = true,
@@ -490,7 +472,6 @@ void proxy_watches_init(struct proxy_watches *w, struct proxy_cluster *cluster,
     w->cluster = cluster;
     list_init(&w->upstreams);
     map_init(&w->by_identity);
-    cluster->env->rand->ops->fill(cluster->env->rand, &w->seed, sizeof(w->seed));
     list_init(&w->deferred);
     grpc_server_add(server, &watch_method, 1, w);
 }

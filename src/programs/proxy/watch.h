@@ -20,8 +20,7 @@ struct proxy_watches {
     struct proxy_cluster *cluster;
     struct list upstreams;
     struct map by_identity; /* the upstreams by hash of their identity */
-    uint64_t seed;
-    struct list deferred; /* streams with work for the end of this loop iteration */
+    struct list deferred;   /* streams with work for the end of this loop iteration */
     bool is_deferred;
     size_t count;           /* client watches */
     uint64_t events_shared; /* total of the upstreams that were freed */

@@ -176,6 +176,9 @@ MUST_USE int auth_role_delete(struct auth_store *a, struct slice name);
  * (SLICE_NULL), a decoding error, ERR_RPC_INVALID_AUTH_MGMT (invalid range) or
  * ERR_RPC_ROLE_NOT_FOUND. */
 MUST_USE int auth_role_grant(struct auth_store *a, struct slice name, struct slice perm);
+/* Returns true if auth_role_grant would succeed, but leave the role with more access to that range
+ * than `perm`. This bug of etcd is replicated state, so it is avoided before proposing. */
+bool auth_is_grant_shadowed(const struct auth_store *a, struct slice name, struct slice perm);
 /* Revokes the permissions with exactly this key and range end. Returns ERR_RPC_ROLE_NOT_FOUND or
  * ERR_RPC_PERMISSION_NOT_GRANTED. */
 MUST_USE int auth_role_revoke(struct auth_store *a, struct slice name, struct slice key,

@@ -294,6 +294,20 @@ static bool is_perm_key_less(const void *a, const void *b)
     return slice_compare(x->key, y->key) < 0;
 }
 
+bool auth_role_perm_is_shadowed(const struct auth_role *r, const struct auth_perm *p)
+{
+    /* auth_role_perm_add replaces only the first permission with this key. */
+    for (size_t i = perm_lower_bound(r, p->key) + 1;
+         i < r->perm_count && slice_equal(r->perms[i].key, p->key); i++) {
+        int32_t type = r->perms[i].type;
+        if (slice_equal(r->perms[i].range_end, p->range_end) && type >= AUTH_PERM_READ &&
+            type <= AUTH_PERM_READWRITE && type != p->type && p->type != AUTH_PERM_READWRITE) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void auth_role_perm_add(struct auth_role *r, const struct auth_perm *p)
 {
     size_t at = perm_lower_bound(r, p->key);

@@ -81,6 +81,9 @@ void auth_role_deinit(struct auth_role *r);
  * sorted by key with Go's unstable sort. The order of equal keys decides which permission a later
  * grant replaces, so it must be the same as on an etcd member (peer-protocol 4.12). */
 void auth_role_perm_add(struct auth_role *r, const struct auth_perm *p);
+/* Returns true if auth_role_perm_add would leave a permission for the same range that allows
+ * something which `p` does not. */
+bool auth_role_perm_is_shadowed(const struct auth_role *r, const struct auth_perm *p);
 /* Removes the permissions with this key and range end and returns how many there were. */
 size_t auth_role_perm_remove(struct auth_role *r, struct slice key, struct slice range_end);
 

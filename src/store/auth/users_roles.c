@@ -318,6 +318,13 @@ int auth_role_grant(struct auth_store *a, struct slice name, struct slice perm)
     return 0;
 }
 
+bool auth_is_grant_shadowed(const struct auth_store *a, struct slice name, struct slice perm)
+{
+    struct auth_perm p;
+    const struct auth_role *role = auth_role_find(a, name);
+    return role != NULL && auth_perm_decode(perm, &p) == 0 && auth_role_perm_is_shadowed(role, &p);
+}
+
 int auth_role_revoke(struct auth_store *a, struct slice name, struct slice key,
                      struct slice range_end)
 {

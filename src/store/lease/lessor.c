@@ -15,7 +15,6 @@
 #include "base/limits.h"
 #include "base/list.h"
 #include "base/map.h"
-#include "base/scramble.h"
 #include "lease/lease_keys.h"
 #include "schema/schema.h"
 
@@ -132,14 +131,9 @@ void lessor_destroy(struct lessor *l)
     mem_free(l);
 }
 
-uint64_t lessor_map_key(const struct lessor *l, int64_t id)
-{
-    return scramble_id(id, l->opts.hash_seed);
-}
-
 static struct lease *lease_find(const struct lessor *l, int64_t id)
 {
-    return map_get(&l->by_id, lessor_map_key(l, id));
+    return map_get(&l->by_id, (uint64_t)id);
 }
 
 static struct lease *lease_add(struct lessor *l, int64_t id, int64_t ttl_s, int64_t remaining_s)
@@ -154,7 +148,7 @@ static struct lease *lease_add(struct lessor *l, int64_t id, int64_t ttl_s, int6
     expiry_set(l, lease, NEVER);
     lease_keys_init(&lease->keys);
     list_push_back(&l->all, &lease->node);
-    (void)map_put(&l->by_id, lessor_map_key(l, id), lease);
+    (void)map_put(&l->by_id, (uint64_t)id, lease);
     l->count++;
     return lease;
 }
@@ -245,15 +239,12 @@ static uint64_t reserve_expiry_second(struct lessor *l, uint64_t first)
     const uintptr_t limit = LEASE_REVOKE_RATE * 3 / 4;
     uint64_t second = first;
     uintptr_t stored;
-    while ((stored = (uintptr_t)map_get(&l->expiries_per_second,
-                                        lessor_map_key(l, (int64_t)second))) > limit) {
+    while ((stored = (uintptr_t)map_get(&l->expiries_per_second, second)) > limit) {
         second += stored - limit;
     }
-    (void)map_put(&l->expiries_per_second, lessor_map_key(l, (int64_t)second),
-                  (void *)(stored + 1));
+    (void)map_put(&l->expiries_per_second, second, (void *)(stored + 1));
     if (second > first) {
-        (void)map_put(&l->expiries_per_second, lessor_map_key(l, (int64_t)first),
-                      (void *)(limit + second - first));
+        (void)map_put(&l->expiries_per_second, first, (void *)(limit + second - first));
     }
     return second;
 }
@@ -436,7 +427,7 @@ int lessor_remove(struct lessor *l, int64_t id)
     }
     heap_remove(&l->by_expiry, &lease->in_expiry);
     heap_remove(&l->by_checkpoint, &lease->in_checkpoint);
-    (void)map_remove(&l->by_id, lessor_map_key(l, id));
+    (void)map_remove(&l->by_id, (uint64_t)id);
     l->next_to_restart = l->next_to_restart == lease ? next_lease(l, lease) : l->next_to_restart;
     list_remove(&lease->node);
     ensure(l->count > 0);

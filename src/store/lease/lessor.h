@@ -46,7 +46,6 @@ struct lessor_options {
     struct backend *backend;
     unsigned bucket_lease;  /* the backend's ID for the `lease` bucket */
     int64_t min_ttl_s;      /* ceil(1.5 x election timeout) */
-    uint64_t hash_seed;     /* secret, because clients choose IDs; 0 in the simulator */
     bool is_checkpointing;  /* the LeaseCheckpoint feature gate */
     uint32_t checkpoint_ms; /* 0 = LEASE_CHECKPOINT_MS */
 };
@@ -155,9 +154,6 @@ struct lease_info {
 /* Fills `out` for lease `id`. Returns ERR_RPC_LEASE_NOT_FOUND. */
 MUST_USE int lessor_info(const struct lessor *l, int64_t id, uint64_t now_ms,
                          struct lease_info *out);
-/* Returns a base/map key for lease `id` that clients cannot predict. Different IDs get different
- * keys. */
-uint64_t lessor_map_key(const struct lessor *l, int64_t id);
 /* Returns the number of leases. */
 size_t lessor_count(const struct lessor *l);
 

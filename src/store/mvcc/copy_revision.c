@@ -7,7 +7,6 @@
  * reproduces the source's records byte for byte. Both passes run in steps.
  */
 #include "base/err.h"
-#include "base/hash.h"
 #include "lease/lessor.h"
 #include "mvcc/internal.h"
 #include "wire/watch.h"
@@ -32,7 +31,7 @@ static void state_before(struct mvcc_store *s, struct slice events, size_t offse
                          struct keystate *out)
 {
     struct map *last = &s->steps.last_events;
-    uint64_t slot = fnv1a64(key.data, key.len);
+    uint64_t slot = map_key_of(key);
     if (!keyindex_get(&s->index, key, KEYINDEX_NEWEST, out)) {
         *out = (struct keystate){0};
     }

@@ -22,6 +22,21 @@ static uint64_t key_of(size_t i)
     return i % 2 == 0 ? i : (uint64_t)i << 52;
 }
 
+/* Version 0.3.0 multiplied keys by the inverse of this number, and put all of these in one slot. */
+static void chosen_keys_do_not_collide(void **state)
+{
+    (void)state;
+    struct map m = {0};
+    for (uint64_t i = 1; i <= 10000; i++) {
+        assert_null(map_put(&m, (i << 32 | i) * UINT64_C(0xf1de83e19937733d), &m));
+    }
+    for (size_t i = 0, run = 0; i < m.cap; i++) {
+        run = m.slots[i].value != NULL ? run + 1 : 0;
+        assert_in_range(run, 0, 1000);
+    }
+    map_deinit(&m);
+}
+
 static void map_matches_model(void **state)
 {
     (void)state;
@@ -107,6 +122,7 @@ static void heap_matches_model(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(chosen_keys_do_not_collide),
         cmocka_unit_test(map_matches_model),
         cmocka_unit_test(heap_matches_model),
     };

@@ -299,7 +299,7 @@ static const struct {
      UNMARSHAL "number 100000000000000000000" FIELD "max-wals of type uint"},
     {"heartbeat-interval: 10s", ERR_INVALID,
      UNMARSHAL "string" FIELD "heartbeat-interval of type uint"},
-    {"watch-progress-notify-interval: 10s", ERR_INVALID,
+    {"watch-progress-notify-interval: 10 seconds", ERR_INVALID,
      UNMARSHAL "string" FIELD "watch-progress-notify-interval of type time.Duration"},
     {"log-outputs: stderr", ERR_INVALID, UNMARSHAL "string" FIELD "log-outputs of type []string"},
     {"log-outputs: [5]", ERR_INVALID, UNMARSHAL "number" FIELD "log-outputs of type string"},
@@ -381,7 +381,7 @@ static void file_values_are_parsed(void **state)
                                   "snapshot-count: 1_0\n"
                                   "quota-backend-bytes: 1e9\n"
                                   "pre-vote: No\n"
-                                  "watch-progress-notify-interval: 600000000000\n"
+                                  "watch-progress-notify-interval: 10m\n"
                                   "log-outputs: [stdout, 'stderr']\n"
                                   "socket-options: {reuse-port: true}\n"
                                   "advertise-client-urls: ''\n"

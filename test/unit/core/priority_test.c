@@ -60,22 +60,29 @@ static void leadership_returns_without_a_failed_write(void **state)
     assert_int_equal(cf_status(&f, 0).rev, 1 + ARRAY_LEN(q));
 }
 
-/* It crashes whenever it leads, and restarts at once. */
-static void a_flapping_member_returns_once_per_minute(void **state)
+/* It crashes whenever it leads, and restarts at once. Each turn would renew all leases. */
+static void a_flapping_member_returns_ever_more_rarely(void **state)
 {
     (void)state;
-    unsigned returns = 0;
+    uint64_t last_ms = 0;
     start(2, 9, 1, 1);
     assert_true(cf_run_until(&f, first_leads, 10000));
-    for (uint64_t last_ns = 0; returns < 5; returns++) {
+    for (unsigned returns = 0; returns < 4; returns++) {
         cf_run(&f, 500);
         cf_kill(&f, 0, SIM_CRASH_KEEP_ALL);
         cf_run(&f, 3000);
         assert_int_equal(cf_start(&f, 0), 0);
-        assert_true(cf_run_until(&f, first_leads, 70000));
-        assert_true(last_ns == 0 || sim_now_ns(f.sim) - last_ns >= UINT64_C(60000000000));
-        last_ns = sim_now_ns(f.sim);
+        assert_true(cf_run_until(&f, first_leads, 500000));
+        uint64_t now_ms = sim_now_ns(f.sim) / 1000000,
+                 hold_ms = returns == 0 ? 0 : 60000 << returns;
+        assert_in_range(now_ms - last_ms, hold_ms, hold_ms + 30000);
+        last_ms = now_ms;
     }
+    cf_run(&f, 600000); /* a long turn ends the series */
+    cf_kill(&f, 0, SIM_CRASH_KEEP_ALL);
+    cf_run(&f, 3000);
+    assert_int_equal(cf_start(&f, 0), 0);
+    assert_true(cf_run_until(&f, first_leads, 10000));
 }
 
 static void a_member_that_keeps_disconnecting_is_not_preferred(void **state)
@@ -185,7 +192,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(leadership_returns_without_a_failed_write, teardown),
-        cmocka_unit_test_teardown(a_flapping_member_returns_once_per_minute, teardown),
+        cmocka_unit_test_teardown(a_flapping_member_returns_ever_more_rarely, teardown),
         cmocka_unit_test_teardown(a_member_that_keeps_disconnecting_is_not_preferred, teardown),
         cmocka_unit_test_teardown(priority_zero_hands_leadership_on_at_once, teardown),
         cmocka_unit_test_teardown(a_shared_problem_causes_no_transfer, teardown),

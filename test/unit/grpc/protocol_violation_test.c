@@ -396,7 +396,7 @@ static void frequent_pings_cause_goaway(void **state)
     raw_free(&x);
 }
 
-static void spaced_pings_are_allowed_with_a_stream(void **state)
+static void spaced_pings_are_allowed(void **state)
 {
     (void)state;
     struct raw_client x;
@@ -410,13 +410,14 @@ static void spaced_pings_are_allowed_with_a_stream(void **state)
         x.f->now_ms += 5000;
     }
     assert_int_equal(x.log.len, 0);
-    /* Without an open stream, the minimum ping interval is 2 h. */
+    /* Without an open stream, etcd's minimum is 2 h. */
     h2_stream_reset(x.st, H2_CANCEL);
     raw_settle(&x);
-    for (int i = 0; i < 3; i++) {
+    for (int i = 0; i < 20; i++) {
+        assert_null(strstr(buf_cstr(&x.log), "too_many_pings"));
         h2_session_ping(x.h2, opaque);
         raw_settle(&x);
-        x.f->now_ms += 5000;
+        x.f->now_ms += i < 16 ? 5000 : 4999;
     }
     assert_non_null(strstr(buf_cstr(&x.log), "too_many_pings"));
     raw_free(&x);
@@ -446,7 +447,7 @@ int main(void)
         cmocka_unit_test(decompression_spans_loop_iterations),
         cmocka_unit_test(cancel_stops_decompression),
         cmocka_unit_test(frequent_pings_cause_goaway),
-        cmocka_unit_test(spaced_pings_are_allowed_with_a_stream),
+        cmocka_unit_test(spaced_pings_are_allowed),
         cmocka_unit_test(headers_are_sent_with_the_first_message),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

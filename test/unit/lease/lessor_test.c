@@ -28,7 +28,6 @@ static void open_lessor(struct fixture *f, bool checkpoints)
     struct lessor_options o = {.backend = f->backend,
                                .bucket_lease = FAKE_LEASE,
                                .min_ttl_s = 2,
-                               .hash_seed = 99,
                                .is_checkpointing = checkpoints};
     f->l = lessor_create(&o);
 }

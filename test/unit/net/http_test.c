@@ -308,15 +308,12 @@ static void oversized_body_is_rejected(void **state)
     bed_free(&b);
 }
 
-static void split_ports_accept_one_kind(void **state)
+static void grpc_port_rejects_http1(void **state)
 {
     (void)state;
     struct bed b;
     bed_make(&b, NULL, true, NET_ACCEPT_GRPC);
     expect_exchange(&b, "GET /hello HTTP/1.1\r\nHost: h\r\n\r\n", "", true);
-    bed_free(&b);
-    bed_make(&b, NULL, true, NET_ACCEPT_HTTP);
-    expect_exchange(&b, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", "", true);
     bed_free(&b);
 }
 
@@ -545,7 +542,7 @@ int main(void)
         cmocka_unit_test(a_slow_reader_stops_the_writer),
         cmocka_unit_test(client_that_does_not_read_is_evicted),
         cmocka_unit_test(oversized_body_is_rejected),
-        cmocka_unit_test(split_ports_accept_one_kind),
+        cmocka_unit_test(grpc_port_rejects_http1),
         cmocka_unit_test(upgrade_switches_to_raw_bytes),
         cmocka_unit_test(serves_requests_over_http2),
         cmocka_unit_test(parses_query_strings),

@@ -420,6 +420,7 @@ static void auth_requests_are_normalized(void **state)
     wire_append_message(&msg, 2, SLICE_LIT("\x08\x01\x1a\x00"));
     wire_append_u64(&msg, 9, 1);
     rpc_as_root("/etcdserverpb.Auth/RoleGrantPermission", &msg);
+    core_respond(fake_peek(CORE_BARRIER), 0);
     struct core_request *r = fake_peek(CORE_PROPOSE);
     assert_true(
         slice_equal(core_proposal_of(r)->body, SLICE_LIT("\x0a\x01r\x12\x05\x08\x01\x12\x01k")));

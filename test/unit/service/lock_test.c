@@ -132,7 +132,7 @@ static struct core_request *contended(const char *method)
     txn_respond(fake_peek(CORE_PROPOSE), 8, true, rs, strcmp(method, LOCK "Lock") == 0 ? 2 : 1);
     struct core_request *r = fake_peek(CORE_TXN_READ);
     const struct wire_range_req *q = &core_read_of(r)->txn->success[0].range;
-    assert_true(core_read_of(r)->txn->success_count == 1 &&
+    assert_true(core_read_of(r)->txn->success_count == 2 &&
                 core_read_of(r)->txn->compare_count == 0);
     assert_true(slice_equal_cstr(q->key, "n/") && slice_equal_cstr(q->range_end, "n0"));
     assert_true(q->limit == 1 && q->sort_order == WIRE_SORT_DESCEND);
@@ -141,36 +141,36 @@ static struct core_request *contended(const char *method)
     return r;
 }
 
-static void waiter_checks_its_own_key_last(void **state)
+static const struct bytes resign_txn = B("\x0a\x09\x10\x01\x1a\x03n/2\x28\x08"
+                                         "\x12\x07\x1a\x05\x0a\x03n/2");
+
+static void a_winner_needs_its_own_key(void **state)
 {
     (void)state;
-    struct wire_op_resp none = range_response(NULL);
     struct wire_kv own = {.key = SLICE_LIT("n/2"), .create_revision = 8};
-    struct wire_op_resp here = range_response(&own);
-    txn_respond(contended(LOCK "Lock"), 9, true, &none, 1);
-    txn_respond(fake_peek(CORE_TXN_READ), 9, true, &none, 1);
-    expect(&fx.r, GRPC_UNKNOWN, "mutex: session is expired");
-    txn_respond(contended(LOCK "Lock"), 9, true, &none, 1);
-    struct core_request *r = fake_peek(CORE_TXN_READ);
-    assert_true(slice_equal_cstr(core_read_of(r)->txn->success[0].range.key, "n/2"));
-    txn_respond(r, 11, true, &here, 1);
+    struct wire_kv newer = {.key = SLICE_LIT("n/2"), .create_revision = 9};
+    struct wire_op_resp none = range_response(NULL);
+    struct wire_op_resp lost[][2] = {{none, none}, {none, range_response(&newer)}};
+    for (size_t i = 0; i < ARRAY_LEN(lost); i++) {
+        txn_respond(contended(LOCK "Lock"), 9, true, lost[i], 2);
+        expect(&fx.r, GRPC_UNKNOWN, "mutex: session is expired");
+        txn_respond(contended(ELECTION "Campaign"), 9, true, lost[i], 2);
+        expect(&fx.r, GRPC_UNKNOWN, "election: session is expired");
+    }
+    struct wire_op_resp won[] = {none, range_response(&own)};
+    txn_respond(contended(LOCK "Lock"), 11, true, won, 2);
     expect_fields("1:{1:193 2:17 3:11 4:3} 2:n/2");
 }
 
-static void failed_lock_wait_deletes_the_key(void **state)
+static void a_failed_wait_deletes_the_key(void **state)
 {
     (void)state;
-    core_respond(contended(LOCK "Lock"), ERR_RPC_LEADER_CHANGED);
-    expect(&fx.r, GRPC_UNKNOWN, "etcdserver: leader changed");
-    core_respond(expect_proposal(WIRE_INTERNAL_DELETE_RANGE, (struct bytes)B("\x0a\x03n/2")), 0);
-}
-
-static void failed_campaign_wait_keeps_the_key(void **state)
-{
-    (void)state;
-    core_respond(contended(ELECTION "Campaign"), ERR_RPC_LEADER_CHANGED);
-    expect(&fx.r, GRPC_UNKNOWN, "etcdserver: leader changed");
-    assert_true(fake_is_idle());
+    for (int i = 0; i < 2; i++) {
+        core_respond(contended(i == 0 ? LOCK "Lock" : ELECTION "Campaign"), ERR_RPC_LEADER_CHANGED);
+        core_respond(fake_peek(CORE_TXN_READ), ERR_RPC_TIMEOUT);
+        expect(&fx.r, GRPC_UNKNOWN, "etcdserver: request timed out");
+        core_respond(expect_proposal(WIRE_INTERNAL_TXN, resign_txn), 0);
+    }
 }
 
 static void client_cancel(void)
@@ -179,9 +179,6 @@ static void client_cancel(void)
     settle(&fx.grpc);
 }
 
-static const struct bytes resign_txn = B("\x0a\x09\x10\x01\x1a\x03n/2\x28\x08"
-                                         "\x12\x07\x1a\x05\x0a\x03n/2");
-
 static void cancel_while_waiting_deletes_the_key(void **state)
 {
     (void)state;
@@ -189,7 +186,7 @@ static void cancel_while_waiting_deletes_the_key(void **state)
     client_cancel();
     assert_int_equal(fake.canceled, 1);
     fake_reply(r, ERR_RPC_CONTEXT_CANCELED);
-    core_respond(expect_proposal(WIRE_INTERNAL_DELETE_RANGE, (struct bytes)B("\x0a\x03n/2")), 0);
+    core_respond(expect_proposal(WIRE_INTERNAL_TXN, resign_txn), 0);
     r = contended(ELECTION "Campaign");
     client_cancel();
     fake_reply(r, ERR_RPC_CONTEXT_CANCELED);
@@ -208,7 +205,7 @@ static void cancel_during_the_txn_deletes_only_a_new_key(void **state)
     client_cancel();
     assert_int_equal(fake.canceled, 0);
     txn_respond(fake_peek(CORE_PROPOSE), 8, true, made, 2);
-    core_respond(expect_proposal(WIRE_INTERNAL_DELETE_RANGE, (struct bytes)B("\x0a\x03n/2")), 0);
+    core_respond(expect_proposal(WIRE_INTERNAL_TXN, resign_txn), 0);
     rpc_bytes(LOCK "Lock", (struct bytes)B("\x0a\x01n\x10\x02"));
     client_cancel();
     txn_respond(fake_peek(CORE_PROPOSE), 8, false, had, 2); /* the key already existed */
@@ -232,7 +229,7 @@ static void a_campaign_with_another_value_proclaims(void **state)
                                                            "\x12\x0e\x12\x0c\x0a\x03n/2\x12\x03new"
                                                            "\x18\x02")),
         9, true, &put, 1);
-    txn_respond(fake_peek(CORE_TXN_READ), 9, true, &none, 1);
+    txn_respond(fake_peek(CORE_TXN_READ), 9, true, (struct wire_op_resp[]){none, had}, 2);
     expect_fields("1:{1:193 2:17 3:8 4:3} 2:{1:n 2:n/2 3:5 4:2}");
 }
 
@@ -274,9 +271,8 @@ int main(void)
         TEST(a_lease_is_granted_when_none_is_given),
         TEST(a_negative_lease_is_written_with_its_sign),
         TEST(deadlines_keep_their_code),
-        TEST(waiter_checks_its_own_key_last),
-        TEST(failed_lock_wait_deletes_the_key),
-        TEST(failed_campaign_wait_keeps_the_key),
+        TEST(a_winner_needs_its_own_key),
+        TEST(a_failed_wait_deletes_the_key),
         TEST(cancel_while_waiting_deletes_the_key),
         TEST(cancel_during_the_txn_deletes_only_a_new_key),
         TEST(a_campaign_with_another_value_proclaims),

@@ -162,14 +162,6 @@ void backup_builder_close(struct backup_builder *b)
 
 /* ---- keys ---- */
 
-/* Uses SHA-1 so that clients cannot choose keys that collide in the map. */
-static uint64_t key_hash(struct slice key)
-{
-    uint8_t sum[SHA1_BYTES];
-    sha1(key.data, key.len, sum);
-    return load_be64(sum);
-}
-
 static struct changed_key *changed_key_find(const struct backup_builder *b, struct slice key,
                                             uint64_t hash)
 {
@@ -182,7 +174,7 @@ static struct changed_key *changed_key_find(const struct backup_builder *b, stru
 
 static struct changed_key *changed_key_get_or_add(struct backup_builder *b, struct slice key)
 {
-    uint64_t hash = key_hash(key);
+    uint64_t hash = map_key_of(key);
     struct changed_key *c = changed_key_find(b, key, hash);
     if (c == NULL) {
         c = arena_alloc(&b->arena, sizeof(*c));
@@ -386,7 +378,7 @@ static int base_cleanup_batch(struct backup_builder *b, struct backend_rev *at)
             err = ERR_AGAIN;
         }
         const struct changed_key *k =
-            err == 0 ? changed_key_find(b, kv.key, key_hash(kv.key)) : NULL;
+            err == 0 ? changed_key_find(b, kv.key, map_key_of(kv.key)) : NULL;
         if (k != NULL && k->is_replaced) {
             err = record_remove(b, *at);
             b->tx_bytes += PAGE_BYTES;
