@@ -12,8 +12,8 @@ import threading
 import time
 
 import h2raw
-from api import METHODS, op_put
 from accounts import ALICE, ARGS, DENIED, EMPTY, ROOT, expect_error, populate
+from api import METHODS, op_put
 from cairn_test import HANG_S, until
 from cluster import Cluster
 from grpc_client import login

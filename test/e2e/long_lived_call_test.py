@@ -145,7 +145,7 @@ def test_expiry_of_the_token_ends_nothing(t, tokens):
 def test_a_waiter_whose_lease_has_ended_does_not_win(t, method):
     s, root = start(t)
     lease, call = wait_behind_root(s, root, method)
-    for other in [l.ID for l in root.call(LEASE + 'LeaseLeases').leases if l.ID != lease] + [lease]:
+    for other in [x.ID for x in root.call(LEASE + 'LeaseLeases').leases if x.ID != lease] + [lease]:
         root.call(LEASE + 'LeaseRevoke', ID=other)
     assert 'session is expired' in call.outcome()[1]
 

@@ -211,6 +211,20 @@ def leader_disk_stalled(lab, secs=20):
         time.sleep(secs)
 
 
+@fault("The leader's fsync takes 40 s, and the others' 1.2 s", ttl_s=18)
+def leader_disk_hung_others_slow(lab, secs=35):
+    with lab.slow_fsync({lab.leader: 40, lab.entry: 1.2, lab.other: 1.2}):
+        time.sleep(secs)
+
+
+@fault("Every member's fsync takes 0.9 s; the leader is killed", ttl_s=18)
+def election_on_slow_disks(lab, secs=20):
+    with lab.slow_fsync({lab.entry: 0.9, lab.other: 0.9}):
+        time.sleep(2)
+        lab.leader.kill()
+        time.sleep(secs)
+
+
 @fault('Disks serve 20 reads per second; 20 MB are uncached and read; a member restarts')
 def slow_reads(lab):
     lab.fill(20)

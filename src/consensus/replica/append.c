@@ -13,7 +13,10 @@
  * A3  An append is in at most one list, and in none while it is being written.
  */
 #include "base/array.h"
+#include "base/bytes.h"
 #include "replica/internal.h"
+
+enum { VOTE_WAIT_MAX_MS = 10000 };
 
 void replica_appends_init(struct replica *r, raft_index durable)
 {
@@ -190,9 +193,23 @@ static void deliver(struct replica *r, const struct raft_message *m)
     appends->synced[appends->synced_count++] = *m;
 }
 
+static bool is_write_slow(const struct replica *r)
+{
+    return r->appends.in_flight > 0 && r->now_ms > r->appends.progress_ms + r->config.heartbeat_ms;
+}
+
+bool replica_votes_are_slow(const struct replica *r)
+{
+    return is_write_slow(r) || r->now_ms < r->appends.slow_until_ms;
+}
+
 static void append_completed(struct replica *r)
 {
     ensure(r->appends.in_flight > 0);
+    if (is_write_slow(r) && replica_leader(r) == 0) {
+        uint64_t wait_ms = 2 * (r->now_ms - r->appends.progress_ms);
+        r->appends.slow_until_ms = r->now_ms + u64_min(wait_ms, VOTE_WAIT_MAX_MS);
+    }
     r->appends.in_flight--;
     r->appends.progress_ms = r->now_ms;
 }

@@ -78,11 +78,19 @@ static bool try_transfer(struct replica *r, uint64_t threshold_ms)
     if (!replica_is_leader(r) || FASTER_FACTOR * trial_age_ms > stall_ms) {
         d->trial_index = 0;
     }
+    /* Raft aborts a transfer after one election timeout. A slow voter needs longer to catch up. */
+    if (r->now_ms < d->transfer_until_ms && replica_raft_is_leader(r) &&
+        replica_transferee(r) == 0) {
+        replica_transfer_leadership(r, d->transferee);
+        return false;
+    }
     if (to == 0) {
         return false;
     }
     if (d->trial_index != 0 && match >= d->trial_index) {
         d->trial_index = 0;
+        d->transferee = to;
+        d->transfer_until_ms = r->now_ms + 2 * trial_age_ms;
         replica_transfer_to_best_voter(r, NULL, "the disk of this leader is stalled");
         return false;
     }

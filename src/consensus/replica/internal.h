@@ -22,7 +22,8 @@ struct replica_appends {
     struct list free;
     size_t free_count;
     size_t in_flight;
-    uint64_t progress_ms; /* when an append last completed, or began on an idle WAL */
+    uint64_t progress_ms;   /* when an append last completed, or began on an idle WAL */
+    uint64_t slow_until_ms; /* see replica_votes_are_slow */
     raft_index durable;
     struct raft_message *synced; /* durable messages for the next replica_take_work() */
     size_t synced_count;
@@ -36,7 +37,9 @@ struct replica_disk {
     uint64_t last_log_ms;
     raft_index trial_index; /* the entry whose acknowledgement is being timed; 0 = none */
     uint64_t trial_ms;      /* start of the last trial */
-    unsigned trials;        /* recent ones */
+    uint64_t transferee;    /* the voter that passed the last trial */
+    uint64_t transfer_until_ms;
+    unsigned trials; /* recent ones */
 };
 
 enum replica_save_stage { REPLICA_SAVE_NONE, REPLICA_SAVE_WAITING, REPLICA_SAVE_WRITING };
@@ -97,6 +100,9 @@ struct replica {
 /* append.c */
 /* Initializes the append queue. `durable` is the last index in the WAL. */
 void replica_appends_init(struct replica *r, raft_index durable);
+/* Returns true during a slow write, and afterward for as long as an equally slow voter needs to
+ * finish one write and make its vote durable. */
+bool replica_votes_are_slow(const struct replica *r);
 /* Frees the queued and pooled appends. */
 void replica_appends_deinit(struct replica *r);
 /* Discards the durable messages that the previous step returned. */

@@ -87,6 +87,9 @@ void replica_stop(struct replica *r)
 void replica_tick(struct replica *r)
 {
     ensure(!replica_has_messages(r));
+    if (replica_leader(r) == 0 && replica_votes_are_slow(r)) {
+        return; /* otherwise each election would be abandoned before it could end */
+    }
     struct raft_event ev = {.type = RAFT_EV_TICK};
     int err = raft_step(r->raft, &ev);
     ensure(err == 0 || err == ERR_DROPPED);

@@ -42,7 +42,8 @@ enum {
     CORE_REMOVED_MS = 1000,
     /* a leader whose last tick is older must confirm its leadership */
     CORE_ACTIVE_TICKS = 3,
-    CORE_CHECKPOINT_ENTRIES = 10, /* per scan, with LEASE_CHECKPOINT_BATCH leases each */
+    CORE_REVOCATION_SCAN_MAX = 16384, /* entries that one renewal examines */
+    CORE_CHECKPOINT_ENTRIES = 10,     /* per scan, with LEASE_CHECKPOINT_BATCH leases each */
     /* election timeouts without a leader before serving local data */
     CORE_LEADERLESS_ELECTIONS = 3,
 };
@@ -173,6 +174,8 @@ struct core_leases {
     size_t entries;            /* revocations and checkpoints in flight; at most one scan's worth */
     uint64_t scan_ms;          /* time of the next scan */
     uint64_t confirm_until_ms; /* until then, renewals need a ReadIndex round */
+    raft_index examined;       /* revoked_at covers the unapplied entries up to here */
+    raft_index revoked_at[256]; /* the last committed revocation, by lease ID modulo 256 */
     uint64_t expired;
     uint64_t renewed;
     uint64_t granted;

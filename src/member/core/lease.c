@@ -15,6 +15,7 @@
  * - E1 Only the leader proposes revocations and checkpoints.
  * - E2 At most LEASE_EXPIRED_MAX + CORE_CHECKPOINT_ENTRIES of them are in flight.
  */
+#include "base/bytes.h"
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "core/internal.h"
@@ -112,14 +113,15 @@ static void write_checkpoints(struct core *c)
 }
 
 /* The core is stepped at every tick, so a longer gap means that the process did not run. Renewals
- * may be waiting in its sockets, so that time does not count against any lease. A leader may also
+ * may be waiting in its sockets, so the excess does not count against any lease. The rest does, so
+ * that leases still expire if the process is paused again and again. A leader may also
  * have been deposed. For one election timeout, its renewals need confirmation by a quorum. */
 void core_leases_time_passes(struct core *c, uint64_t now_ms)
 {
     uint64_t gap_ms = now_ms - c->now_ms;
-    if (gap_ms > CORE_ACTIVE_TICKS * (uint64_t)c->config.replica.heartbeat_ms &&
-        replica_is_leader(c->replica)) {
-        lessor_credit(state_machine_lessor(c->machine), gap_ms);
+    uint64_t normal_ms = CORE_ACTIVE_TICKS * (uint64_t)c->config.replica.heartbeat_ms;
+    if (gap_ms > normal_ms && replica_is_leader(c->replica)) {
+        lessor_credit(state_machine_lessor(c->machine), gap_ms - normal_ms);
         c->leases.confirm_until_ms = now_ms + replica_election_timeout_ms(c->replica);
     }
 }
@@ -204,14 +206,53 @@ void core_lease_renew_now(struct core *c, struct core_request *r)
     }
 }
 
+static raft_index *revocation_slot(struct core *c, uint64_t lease_id)
+{
+    return &c->leases.revoked_at[lease_id % ARRAY_LEN(c->leases.revoked_at)];
+}
+
+static void note_revocation(struct core *c, const struct raft_entry *e)
+{
+    struct wire_internal request;
+    struct wire_scan s;
+    if (e->type != RAFT_ENTRY_NORMAL || wire_internal_decode(e->data, &request) != 0 ||
+        request.which != WIRE_INTERNAL_LEASE_REVOKE) {
+        return;
+    }
+    for (wire_scan_init(&s, request.body); wire_scan_next(&s);) {
+        if (s.field == 1 && s.type == WIRE_VARINT) {
+            *revocation_slot(c, s.number) = e->index;
+        }
+    }
+}
+
+/* A leader with a slow disk applies entries later than its followers, which may already have
+ * acknowledged a revocation. Each committed entry is examined at most once. */
+static bool may_be_revoked(struct core *c, int64_t lease_id)
+{
+    struct raft_status st;
+    replica_status(c->replica, &st);
+    raft_index applied = state_machine_applied(c->machine);
+    raft_index from = u64_max(applied, c->leases.examined);
+    raft_index to = u64_min(st.hard.commit, from + CORE_REVOCATION_SCAN_MAX);
+    const struct raft_entry *entries =
+        from < to ? raft_log_entries(replica_raft(c->replica), from + 1, to + 1) : NULL;
+    for (size_t i = 0; entries != NULL && i < to - from; i++) {
+        note_revocation(c, &entries[i]);
+    }
+    c->leases.examined = entries != NULL ? to : from;
+    return c->leases.examined < st.hard.commit || *revocation_slot(c, (uint64_t)lease_id) > applied;
+}
+
+/* Waits for the leader's disk only if the lease's grant or revocation may not be applied yet. */
 static void renew_known(struct core *c, struct core_renewal *renewal)
 {
     ensure(!list_node_is_linked(&renewal->req.node));
-    bool is_fast = renewal->is_from_peer ? renewal->peer_catches_up : c->config.fast_keep_alive;
-    if (is_fast && lessor_has(state_machine_lessor(c->machine), renewal->lease_id)) {
+    if (c->config.fast_keep_alive &&
+        lessor_has(state_machine_lessor(c->machine), renewal->lease_id) &&
+        !may_be_revoked(c, renewal->lease_id)) {
         core_lease_renew_now(c, &renewal->req);
     } else {
-        /* the grant may not be applied yet */
         core_catch_up(c, &renewal->req, core_lease_renew_now);
     }
 }
@@ -231,7 +272,7 @@ void core_lease_renew(struct core *c, struct core_request *r)
 {
     ensure(r->stage == CORE_STAGE_NONE);
     struct core_renewal *renewal = core_renewal_of(r);
-    bool is_confirmed = renewal->is_from_peer || c->now_ms >= c->leases.confirm_until_ms;
+    bool is_confirmed = c->now_ms >= c->leases.confirm_until_ms;
     if (!renewal->is_from_peer && !replica_is_leader(c->replica)) {
         core_reply(c, r, ERR_RPC_NOT_LEADER);
     } else if (is_confirmed && lessor_has(state_machine_lessor(c->machine), renewal->lease_id)) {

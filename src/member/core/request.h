@@ -205,8 +205,7 @@ struct core_renewal {
     /* Input. */
     int64_t lease_id;
     const struct auth_credentials *caller; /* as in core_read */
-    bool is_from_peer;    /* forwarded over the peer port; waits for catch-up first */
-    bool peer_catches_up; /* it need not wait, because the peer does so afterward */
+    bool is_from_peer;                     /* forwarded over the peer port */
     /* Output. */
     int64_t ttl_s;
     /* Private. */

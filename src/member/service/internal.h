@@ -109,6 +109,7 @@ struct service {
     uint64_t promotions_done;        /* completed by this member as the leader */
     struct list lease_forwards;      /* in-flight renewals and TTL lookups */
     size_t lease_forwards_in_flight; /* HTTP requests to the leader */
+    uint64_t lease_stream_leader;    /* it renews over the Raft stream; 0 = none */
     struct lease_lists *lease_lists;
     struct logins *logins;
     struct token_waits *token_waits;

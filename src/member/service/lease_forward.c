@@ -7,7 +7,8 @@
 
 enum { RETRY_DELAY_MS = 50, CHECK_INTERVAL_MS = 200 };
 
-/* The context of a stream message: four numbers of 8 bytes. etcd requires that each is unique. */
+/* The context of a stream message: four numbers of 8 bytes. etcd requires that each is unique. The
+ * index of a response is the TTL. */
 enum {
     CONTEXT_KIND = 0,
     CONTEXT_LEASE = 8,
@@ -110,10 +111,7 @@ static void on_lookup_done(void *user, int err, const struct service_lease *resp
 {
     struct lease_forward *fwd = user;
     fwd->is_in_lookup = false;
-    if (err == 0 && fwd->q.is_renewal) {
-        fwd->leader_response.ttl_s = response->granted_ttl_s;
-        response = &fwd->leader_response;
-    } else if (err == 0 && fwd->leader_response.granted_ttl_s != 0) {
+    if (err == 0 && fwd->leader_response.granted_ttl_s != 0) {
         fwd->leader_response.keys = response->keys;
         response = &fwd->leader_response;
     }
@@ -161,9 +159,7 @@ static void on_barrier(struct core_request *r)
 {
     struct lease_forward *fwd = container_of(r, struct lease_forward, req);
     fwd->is_in_core = false;
-    if (r->err == ERR_RPC_LEADER_CHANGED && fwd->q.is_renewal && fwd->on_done != NULL) {
-        retry_later(fwd);
-    } else if (r->err != 0 || fwd->on_done == NULL) {
+    if (r->err != 0 || fwd->on_done == NULL) {
         finish(fwd, r->err, NULL);
     } else {
         lookup_locally(fwd, 0);
@@ -273,6 +269,7 @@ static void on_stream_renewal_done(struct core_request *r)
     if (r->err == 0 || r->err == ERR_RPC_LEASE_NOT_FOUND) {
         store_be64(sr->response.context.bytes + CONTEXT_KIND,
                    r->err == 0 ? STREAM_RENEWED : STREAM_NOT_FOUND);
+        sr->response.index = (uint64_t)sr->renewal.ttl_s;
         peers->send_message(peers->arg, &sr->response);
     }
     mem_free(sr);
@@ -283,7 +280,7 @@ static void on_stream_renewal(struct service *s, const struct raft_message *m)
     struct stream_renewal *sr = mem_zalloc(sizeof(*sr));
     core_request_init(&sr->renewal.req, CORE_LEASE_RENEW);
     sr->renewal.lease_id = (int64_t)load_be64(m->context.bytes + CONTEXT_LEASE);
-    sr->renewal.is_from_peer = sr->renewal.peer_catches_up = true;
+    sr->renewal.is_from_peer = true;
     sr->renewal.req.on_reply = on_stream_renewal_done;
     sr->service = s;
     sr->response = (struct raft_message){
@@ -291,19 +288,18 @@ static void on_stream_renewal(struct service *s, const struct raft_message *m)
     driver_submit(s->driver, &sr->renewal.req);
 }
 
-static void on_stream_response(struct service *s, uint64_t token, bool is_renewed)
+static void on_stream_response(struct service *s, const struct raft_message *m, int err)
 {
+    uint64_t token = load_be64(m->context.bytes + CONTEXT_TOKEN);
+    const struct service_lease response = {.ttl_s = (int64_t)m->index};
     LIST_FOREACH (&s->lease_forwards, n) {
         struct lease_forward *fwd = LIST_ENTRY(n, struct lease_forward, node);
         if (fwd->stream_seq == 0 || fwd->token != token || fwd->is_in_core) {
             continue;
         }
         cancel_peer_request(fwd);
-        if (is_renewed) {
-            lookup_after_barrier(fwd);
-        } else {
-            finish(fwd, ERR_RPC_LEASE_NOT_FOUND, NULL);
-        }
+        s->lease_stream_leader = m->from;
+        finish(fwd, err, &response);
         return;
     }
 }
@@ -316,7 +312,7 @@ bool service_on_peer_message(struct service *s, const struct raft_message *m)
         on_stream_renewal(s, m);
     } else if (m->type == RAFT_MSG_READ_INDEX_RESP &&
                (kind == STREAM_RENEWED || kind == STREAM_NOT_FOUND)) {
-        on_stream_response(s, load_be64(m->context.bytes + CONTEXT_TOKEN), kind == STREAM_RENEWED);
+        on_stream_response(s, m, kind == STREAM_RENEWED ? 0 : ERR_RPC_LEASE_NOT_FOUND);
     } else {
         return false;
     }
@@ -363,6 +359,7 @@ static void send_to_leader(struct lease_forward *fwd, const struct strv *urls, u
     fwd->peer_request = peers->send(peers->arg, &q, on_reply, fwd);
     timer_start(fwd, CHECK_INTERVAL_MS);
     if (fwd->stream_seq > 0) {
+        fwd->service->lease_stream_leader = 0;
         send_over_stream(fwd); /* it is late already, and a new connection takes round trips */
     }
     buf_deinit(&body);
@@ -389,6 +386,11 @@ static void authorize_and_send(struct lease_forward *fwd, const struct strv *url
     fwd->auth_err = check_permissions(fwd, now_ms);
     if (fwd->auth_err != 0) {
         timer_start(fwd, 0);
+    } else if (fwd->q.is_renewal && fwd->stream_seq == 0 &&
+               fwd->service->lease_stream_leader == fwd->leader) {
+        /* A client's renewals run one after another, so they cannot each wait for a POST. */
+        send_over_stream(fwd);
+        timer_start(fwd, CHECK_INTERVAL_MS);
     } else {
         send_to_leader(fwd, urls, fwd->deadline_ms - now_ms);
     }

@@ -10,11 +10,10 @@
  * the request timeout. A lease's keys always come from this member. At most LEASE_FORWARDS_MAX
  * requests to the leader are in flight, and the others wait.
  *
- * A lease must not expire while writes succeed through this member. Writes need neither a new
- * connection to the leader nor the leader's disk, but the POST needs both. A renewal whose POST
- * fails or is slow therefore also takes the path of the writes, as a MsgReadIndex with a special
- * context. The leader renews the lease at once. This member then runs a read barrier, to see whether
- * the lease was revoked before. etcd and Cairn 0.3.0 treat the message as a read, which is harmless.
+ * A lease must not expire while writes succeed through this member. Writes need no new connection
+ * to the leader, but the POST may. A renewal whose POST fails or is slow therefore also takes the
+ * path of the writes, as a MsgReadIndex with a special context. Once a leader has responded that
+ * way, renewals try it first. etcd and Cairn 0.3.0 treat the message as a read, which is harmless.
  *
  * Source: client-api 2.3, peer-protocol 2.13.
  */

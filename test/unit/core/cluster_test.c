@@ -333,6 +333,32 @@ static void disk_stall_transfers_leadership(void **state)
     assert_true(q.is_done && q.req.err == 0);
 }
 
+/* Both the transfer and the votes take longer than an election timeout. */
+static void a_hung_leader_is_replaced_by_a_slow_follower(void **state)
+{
+    (void)state;
+    static struct cf_request puts[150];
+    const uint64_t write_ns = 2200 * 1000000ULL;
+    start(3);
+    put_many(0, 3, "v");
+    unsigned leader = cf_wait_leader(&f);
+    for (unsigned i = 0; i < 3; i++) {
+        sim_worker_latency_set(sim_host_env(f.members[i].host), ENV_THREAD_WAL, write_ns, write_ns);
+    }
+    sim_worker_hold(sim_host_env(f.members[leader].host), ENV_THREAD_WAL, true);
+    for (size_t i = 0; i < ARRAY_LEN(puts); i++) {
+        cf_put_begin(&f, (leader + 1) % 3, &puts[i], "a", "1");
+        cf_run(&f, 300);
+    }
+    assert_true(cf_leader(&f) < 3 && cf_leader(&f) != leader);
+    sim_worker_hold(sim_host_env(f.members[leader].host), ENV_THREAD_WAL, false);
+    for (unsigned i = 0; i < 3; i++) {
+        sim_worker_latency_set(sim_host_env(f.members[i].host), ENV_THREAD_WAL, 0, 0);
+    }
+    cf_run(&f, 10000);
+    cf_check_equal(&f);
+}
+
 /* Without writes, the leader must probe its disk. */
 static void disk_stall_of_an_idle_leader_transfers_leadership(void **state)
 {
@@ -944,6 +970,7 @@ int main(void)
         TEST(stopping_leader_tries_the_next_transferee),
         TEST(stopping_leader_skips_unreachable_transferees),
         TEST(disk_stall_transfers_leadership),
+        TEST(a_hung_leader_is_replaced_by_a_slow_follower),
         TEST(disk_stall_of_an_idle_leader_transfers_leadership),
         TEST(process_pause_is_not_a_disk_stall),
         TEST(lagging_member_catches_up_from_the_log),

@@ -160,6 +160,40 @@ static void a_pause_does_not_count_against_a_lease(void **state)
     assert_false(has_key(0, "a"));
 }
 
+static void repeated_pauses_do_not_keep_a_lease_alive(void **state)
+{
+    (void)state;
+    start(1);
+    assert_int_equal(grant(0, ID, 3), 0);
+    assert_int_equal(put(0, "a", ID), 0);
+    for (int i = 0; i < 15; i++) {
+        sim_host_pause(f.members[0].host, true);
+        cf_run(&f, 400);
+        sim_host_pause(f.members[0].host, false);
+        cf_run(&f, 40);
+    }
+    assert_false(has_key(0, "a"));
+}
+
+static void only_a_revoked_lease_waits_for_the_leaders_disk(void **state)
+{
+    (void)state;
+    start(3);
+    unsigned leader = cf_wait_leader(&f);
+    struct cf_request q;
+    int64_t ttl = 0;
+    assert_int_equal(grant(leader, ID, 60), 0);
+    assert_int_equal(grant(leader, ID + 1, 60), 0);
+    sim_worker_hold(sim_host_env(f.members[leader].host), ENV_THREAD_WAL, true);
+    assert_int_equal(revoke((leader + 1) % 3, ID + 1), 0);
+    cf_request_init(&q, CORE_LEASE_RENEW);
+    q.as.renewal.lease_id = ID;
+    q.as.renewal.is_from_peer = true;
+    assert_int_equal(cf_call(&f, leader, &q), 0);
+    assert_int_equal(renew(leader, ID + 1, &ttl), ERR_RPC_TIMEOUT_WAIT_APPLIED);
+    sim_worker_hold(sim_host_env(f.members[leader].host), ENV_THREAD_WAL, false);
+}
+
 static void renewed_lease_does_not_expire(void **state)
 {
     (void)state;
@@ -442,6 +476,8 @@ int main(void)
         TEST(lease_expires_on_a_single_member),
         TEST(only_the_leader_expires_leases),
         TEST(a_pause_does_not_count_against_a_lease),
+        TEST(repeated_pauses_do_not_keep_a_lease_alive),
+        TEST(only_a_revoked_lease_waits_for_the_leaders_disk),
         TEST(renewed_lease_does_not_expire),
         TEST(follower_rejects_a_forwarded_renewal),
         TEST(a_renewal_waits_for_the_revocation),

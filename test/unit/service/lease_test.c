@@ -282,26 +282,31 @@ static void a_renewal_leaves_a_silent_leader(void **state)
 static void a_renewal_takes_the_raft_stream(void **state)
 {
     (void)state;
-    lease_make(ID, 60);
     become_follower();
     stream_start();
     for (int i = 0; i < 2; i++) {
         renew_send(ID + i);
-        fake_env_advance(fx.grpc.f, 200);
+        fake_env_advance(fx.grpc.f, i == 0 ? 200 : 0); /* only the first waits for its POST */
         struct raft_message request = fake.message, echo = request;
         assert_int_equal(request.to, LEADER);
         echo.type = RAFT_MSG_READ_INDEX_RESP; /* as etcd responds */
         assert_false(service_on_peer_message(fx.service, &echo));
         assert_true(service_on_peer_message(fx.service, &request));
-        assert_int_equal(core_renewal_of(fake_peek(CORE_LEASE_RENEW))->lease_id, ID + i);
-        core_respond(fake_peek(CORE_LEASE_RENEW), 0);
+        struct core_request *r = fake_peek(CORE_LEASE_RENEW);
+        assert_int_equal(core_renewal_of(r)->lease_id, ID + i);
+        core_renewal_of(r)->ttl_s = 60;
+        core_respond(r, i == 0 ? 0 : ERR_RPC_LEASE_NOT_FOUND);
         assert_true(service_on_peer_message(fx.service, &fake.message));
         assert_true(service_on_peer_message(fx.service, &fake.message)); /* a duplicate */
-        fake_env_advance(fx.grpc.f, 400);
-        assert_int_equal(fx.r.messages, i);
-        core_respond(fake_peek(CORE_BARRIER), 0);
+        settle(&fx.grpc);
         expect_renewed(i + 1, ID + i, i == 0 ? 60 : 0);
     }
+    assert_int_equal(fake.peer_requests_canceled, 1);
+    renew_send(ID); /* the stream does not respond any longer */
+    fake_env_advance(fx.grpc.f, 200);
+    fake_peer_respond(0, 0, 200, "\x10\x4d\x18\x05");
+    settle(&fx.grpc);
+    expect_renewed(3, ID, 5);
 }
 
 /* After a leader change, the renewal is retried on the new leader. */
