@@ -138,13 +138,13 @@ def test_watch_permissions(t):
             else:
                 assert not first.canceled, first
         w.close()
-    # An established watch continues after its permission is revoked. A new one is rejected.
+    # In etcd, an established watch continues after its permission is revoked. A new one is rejected.
     w = WatchStream(s.client_port, headers=(('token', token),))
     w.create(b'a')
     assert w.read().created
     s.ctl(*ROOT, 'role', 'revoke-permission', 'r', 'a', 'b')
     s.ctl(*ROOT, 'put', 'a', 'seen')
-    assert 'seen' in repr(w.read())
+    assert ('seen' if BINARY else DENIED) in repr(w.read())
     w.create(b'a')
     assert w.read().canceled
     w.close()

@@ -55,9 +55,9 @@ def test_lock_alone(t):
     key = first.key.decode()
     assert key == f'a/{lease:x}', key
     assert keys(s.ctl, 'a/') == [key]
-    assert c.lock('a', lease).result() == first  # the holder acquires it again immediately
+    assert c.lock('a', lease).result().key == first.key  # the holder acquires it again immediately
     unlocked = c.unlock(key)
-    assert unlocked.header.revision == first.header.revision + 1
+    assert unlocked.header.revision == first.header.revision + 2  # the repeated call has written the key
     assert unlocked.ByteSize() == pb.UnlockResponse(header=unlocked.header).ByteSize()
     assert c.unlock(key) == unlocked  # unlocking a missing key changes nothing
     own = key_of(c.lock('a'))  # the server grants a lease

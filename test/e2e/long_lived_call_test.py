@@ -150,6 +150,23 @@ def test_a_waiter_whose_lease_has_ended_does_not_win(t, method):
     assert 'session is expired' in call.outcome()[1]
 
 
+@pytest.mark.parametrize('method', WAITING)
+def test_a_late_cancel_keeps_the_key_of_a_repeated_call(t, method):
+    s, root = start(t, is_enabled=False)
+    holder, lease = root.grant(600), root.grant(600)
+    root.call(LOCK + 'Lock', name=b'a', lease=holder)
+    first = root.start(method, name=b'a', lease=lease)
+    until('the second key', lambda: queue_length(root) == 2)
+    revision = root.put(b'x', b'').header.revision
+    second = root.start(method, name=b'a', lease=lease)
+    until('the repeated call writes', lambda: root.call(KV + 'Range', key=b'x').header.revision > revision)
+    first.cancel()
+    root.put(b'x', b'')  # follows the cancel on the same connection
+    root.call(LEASE + 'LeaseRevoke', ID=holder)
+    second.result()
+    assert queue_length(root) == 1
+
+
 @pytest.mark.parametrize('method', [MAINTENANCE + 'Snapshot', KV + 'Range', KV + 'RangeStream'])
 def test_a_revocation_ends_a_transfer(t, method):
     s, root = start(t)

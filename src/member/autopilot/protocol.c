@@ -54,7 +54,7 @@ void autopilot_failure_describe(const struct net_response *response, struct buf 
                    "TLS failed (%s); check that both machines use the same peer CA, and restart "
                    "the one whose CA you replace",
                    response->tls_error);
-    } else if (response->err == ERR_NOT_FOUND) {
+    } else if (response->err == ERR_NO_HOST) {
         buf_append_cstr(out, "the host name does not resolve; check DNS and the name in --join");
     } else if (response->err == ERR_TRUNCATED) {
         buf_append_cstr(out, "the connection was closed without a response; with TLS, search that "

@@ -10,7 +10,8 @@
  * leadership, or a transfer to it starts, it is not preferred again for HOLD_MS. Each short turn
  * doubles that, because each new leader renews all leases. Holds are kept by name, so that they
  * outlast a replacement of the member. Every member records them, so they also bind the next leader.
- * A leader with priority 0 waits for neither, but picks a held member last.
+ * A leader with priority 0 waits for neither, but picks a held member last, and not at all after
+ * SHORT_TURNS_TOLERATED short turns.
  */
 #include "base/backoff.h"
 #include "base/hash.h"
@@ -23,6 +24,7 @@ enum {
     HOLD_MAX_MS = 24 * 3600 * 1000,
     SHORT_TURN_MS = 600000,
     RETRY_MS = 2000, /* a transfer that fails blocks writes for an election timeout */
+    SHORT_TURNS_TOLERATED = 3,
     SAMPLE_TICKS = 3,
     NOTE_BASE = 256,      /* a note is connected voters * NOTE_BASE + priority; 0 means no report */
     NOTE_UNFIT = 1 << 16, /* replaces the priority, and reads as priority 0 */
@@ -164,8 +166,11 @@ static uint64_t rank_of(struct core *c, const struct core_candidate *m,
         connected_ms == 0) {
         return 0;
     }
+    if (own == 0 && is_held && !core_is_shutting_down(c)) {
+        return hold_of(c, m->id)->short_turns < SHORT_TURNS_TOLERATED ? 1 : 0;
+    }
     if (own == 0) {
-        return is_held && !core_is_shutting_down(c) ? 1 : m->priority + 1;
+        return m->priority + 1;
     }
     bool is_stable =
         c->now_ms - m->fit_since_ms >= STABLE_MS && c->now_ms - connected_ms >= STABLE_MS;

@@ -4,12 +4,16 @@
  * (client-api 2.7).
  *
  *     GRANT -> ACQUIRE -> FIND_PREDECESSOR -> [WAIT -> FIND_PREDECESSOR]* -> respond
- *                     \-> PROCLAIM -> FIND_PREDECESSOR  (Campaign; key has another value)
+ *                     \-> PROCLAIM -> FIND_PREDECESSOR  (the key exists)
  *
  * Each call watches only the newest key that is older than its own, so a deletion wakes one waiter.
  * A call succeeds only if one read finds its key, with the same create revision, and no older one.
  * If the client disconnects or the wait fails, its key is deleted. The same happens during ACQUIRE
  * if this call created the key, whereas etcd keeps that key until its lease expires.
+ *
+ * A client may repeat its call on another member, and win, before the first member notices the
+ * disconnect. A call that finds its key therefore writes it again, and a key is deleted only by the
+ * call that wrote it last.
  */
 #include <inttypes.h>
 
@@ -123,18 +127,17 @@ static void on_acquire_result(struct session *session, const struct session_resu
 {
     const struct wire_range_resp *existing = result->txn->succeeded ? NULL : range_at(result, 0);
     ensure(existing == NULL || existing->kv_count == 1);
-    session->is_queued = existing == NULL || is_lock(session);
+    session->is_queued = existing == NULL;
+    session->mod_rev = result->rev;
     session->header_rev = result->rev;
     session->rev = existing == NULL ? result->rev : existing->kvs[0].create_revision;
     if (session->call == NULL) {
-        if (existing == NULL) {
-            session_release(session);
-        }
+        session_release(session);
         session_end(session);
+    } else if (existing != NULL) {
+        proclaim(session);
     } else if (is_lock(session)) {
         on_lock_acquire_result(session, result);
-    } else if (existing != NULL && !slice_equal(existing->kvs[0].value, session->value)) {
-        proclaim(session);
     } else {
         find_predecessor(session);
     }
@@ -165,11 +168,8 @@ static void on_op_failed(struct session *session, int err)
         session_end(session);
     } else if (session->step == STEP_FIND_PREDECESSOR && is_transient) {
         find_predecessor(session);
-    } else if (session->step == STEP_PROCLAIM ||
-               session->is_queued) { /* else it may be the leader */
-        wait_failed(session, err);
     } else {
-        session_fail(session, err);
+        wait_failed(session, err);
     }
 }
 
@@ -183,10 +183,12 @@ static void on_result(struct session *session, const struct session_result *resu
     case STEP_GRANT: acquire(session); break;
     case STEP_ACQUIRE: on_acquire_result(session, result); break;
     case STEP_PROCLAIM:
+        session->mod_rev = result->rev;
         if (result->txn->succeeded) {
             find_predecessor(session);
         } else {
-            session_fail_text(session, "election: not leader");
+            session_fail_text(session, is_lock(session) ? "mutex: session is expired"
+                                                        : "election: not leader");
         }
         break;
     case STEP_FIND_PREDECESSOR: on_predecessor_result(session, result); break;
@@ -205,9 +207,7 @@ static void on_wake(struct session *session, int err)
 
 static bool on_disconnect(struct session *session)
 {
-    if (session->step >= STEP_FIND_PREDECESSOR) {
-        session_release(session);
-    }
+    session_release(session);
     return session->step == STEP_ACQUIRE;
 }
 

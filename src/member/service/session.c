@@ -5,7 +5,7 @@
 #include "wire/pb.h"
 #include "wire/v3electionpb.pb-c.h"
 
-enum { OPERAND_CREATE_REVISION = 5 }; /* field number in Compare */
+enum { OPERAND_CREATE_REVISION = 5, OPERAND_MOD_REVISION = 6 }; /* field numbers in Compare */
 
 struct sessions {
     struct list all;
@@ -348,10 +348,17 @@ struct wire_op session_op_last(struct session *session, int64_t rev_max)
 /* The call has no owner, so its reply only frees it (call.c). */
 void session_release(struct session *session)
 {
+    if (!session->is_queued) {
+        return; /* an earlier call may have won with this key */
+    }
     struct service_call *sc =
         service_call_begin(session->service, session->call, CORE_PROPOSE, NULL);
     struct buf body = BUF_INIT;
-    struct wire_compare compare = created_at(buf_slice(&session->key), session->rev);
+    struct wire_compare compare = {.result = WIRE_EQUAL,
+                                   .target = WIRE_COMPARE_MOD,
+                                   .key = buf_slice(&session->key),
+                                   .operand_field = OPERAND_MOD_REVISION,
+                                   .number = session->mod_rev};
     struct wire_op op = {.kind = WIRE_OP_DELETE, .del = {.key = buf_slice(&session->key)}};
     const struct wire_txn_req txn = {
         .compares = &compare, .compare_count = 1, .success = &op, .success_count = 1};

@@ -68,6 +68,7 @@ struct session {
     int64_t header_rev;           /* for the response header */
     unsigned step;                /* state of the method's state machine */
     struct require_leader leader; /* used by Observe */
+    int64_t mod_rev;              /* at which this call wrote `key` */
     bool is_queued;               /* this call created `key`, or has seen an older one */
     bool owns_key;                /* a wait also needs the permission to write `key` */
 
@@ -142,7 +143,7 @@ struct wire_op session_op_first(struct session *session);
  * `rev_max`. */
 struct wire_op session_op_last(struct session *session, int64_t rev_max);
 
-/* Proposes to delete the session's key if it was created at the session's `rev`, without waiting
+/* Proposes to delete the session's key if the session is queued and wrote it last, without waiting
  * for the result. It acts as root, because the caller may have lost its permission. */
 void session_release(struct session *session);
 

@@ -85,6 +85,20 @@ static void a_flapping_member_returns_ever_more_rarely(void **state)
     assert_true(cf_run_until(&f, first_leads, 10000));
 }
 
+static void priority_zero_does_not_keep_returning_to_a_flapping_member(void **state)
+{
+    (void)state;
+    unsigned turns = 0;
+    start(2, 9, 0, 0);
+    for (; turns < 10 && cf_run_until(&f, first_leads, 120000); turns++) {
+        cf_run(&f, 500);
+        cf_kill(&f, 0, SIM_CRASH_KEEP_ALL);
+        cf_run(&f, 3000);
+        assert_int_equal(cf_start(&f, 0), 0);
+    }
+    assert_in_range(turns, 3, 4);
+}
+
 static void a_member_that_keeps_disconnecting_is_not_preferred(void **state)
 {
     (void)state;
@@ -193,6 +207,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(leadership_returns_without_a_failed_write, teardown),
         cmocka_unit_test_teardown(a_flapping_member_returns_ever_more_rarely, teardown),
+        cmocka_unit_test_teardown(priority_zero_does_not_keep_returning_to_a_flapping_member,
+                                  teardown),
         cmocka_unit_test_teardown(a_member_that_keeps_disconnecting_is_not_preferred, teardown),
         cmocka_unit_test_teardown(priority_zero_hands_leadership_on_at_once, teardown),
         cmocka_unit_test_teardown(a_shared_problem_causes_no_transfer, teardown),

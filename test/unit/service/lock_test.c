@@ -82,7 +82,7 @@ static void lock_is_one_txn_when_free(void **state)
     assert_true(fake_is_idle());
 }
 
-/* The holder locks again. The existing key's create revision decides. */
+/* The holder locks again. It writes the key, which keeps its create revision. */
 static void holder_acquires_the_lock_again(void **state)
 {
     (void)state;
@@ -90,7 +90,10 @@ static void holder_acquires_the_lock_again(void **state)
     struct wire_op_resp rs[] = {range_response(&own), range_response(&own)};
     rpc_bytes(LOCK "Lock", (struct bytes)B("\x0a\x01n\x10\x02"));
     txn_respond(expect_proposal(WIRE_INTERNAL_TXN, acquire_txn), 8, false, rs, 2);
-    expect_fields("1:{1:193 2:17 3:8 4:3} 2:n/2");
+    txn_respond(fake_peek(CORE_PROPOSE), 9, true, &(struct wire_op_resp){.kind = WIRE_OP_PUT}, 1);
+    rs[0] = range_response(NULL);
+    txn_respond(fake_peek(CORE_TXN_READ), 9, true, rs, 2);
+    expect_fields("1:{1:193 2:17 3:9 4:3} 2:n/2");
 }
 
 static void a_lease_is_granted_when_none_is_given(void **state)
@@ -141,7 +144,7 @@ static struct core_request *contended(const char *method)
     return r;
 }
 
-static const struct bytes resign_txn = B("\x0a\x09\x10\x01\x1a\x03n/2\x28\x08"
+static const struct bytes resign_txn = B("\x0a\x09\x10\x02\x1a\x03n/2\x30\x08"
                                          "\x12\x07\x1a\x05\x0a\x03n/2");
 
 static void a_winner_needs_its_own_key(void **state)
