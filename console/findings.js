@@ -101,14 +101,13 @@ const CHECKS = [
     text: (v) => `uses ${percent(v)} of its quota`, action: FREE_SPACE },
   { name: 'disk_stalled', severity: 'critical', measure: (m) => max(m.families, 'cairn_disk_stalled_seconds'), above: 1,
     text: () => 'has a stalled disk and cannot acknowledge writes', action: 'Check the disk (`dmesg`), or move the member.' },
-  // Version 0.2.0 exports only the second name of each pair.
   { name: 'corrupt_pages_unrepaired', group: 'pages', severity: 'critical',
-    measure: (m) => max(m.families, 'cairn_db_unrepaired_pages', 'cairn_db_lost_runs'),
+    measure: (m) => max(m.families, 'cairn_db_unrepaired_pages'),
     text: (v) => `has ${count(v)} corrupt database page(s) that are not repaired`,
     action: 'If this lasts for a minute, restart the member, so that it fetches another member\'s database. '
       + 'Restore a single-member cluster from a backup.' },
   { name: 'corrupt_pages_found', group: 'pages', severity: 'warning',
-    measure: (m) => max(m.families, 'cairn_db_corrupt_pages_total', 'cairn_db_damaged_runs_total'),
+    measure: (m) => max(m.families, 'cairn_db_corrupt_pages_total'),
     text: (v) => `has repaired ${count(v)} corrupt database page(s)`, action: 'Replace the disk before it corrupts more data.' },
   { name: 'disk_slow', severity: 'warning', measure: (m) => p99(m, 'etcd_disk_wal_fsync_duration_seconds', 100), above: 0.1,
     text: (v) => `has a p99 WAL fsync latency of ${span(v)}`,

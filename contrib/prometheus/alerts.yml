@@ -2,9 +2,6 @@
 #
 # The labels `job` and, if present, `cluster` identify a cluster. Alerts named etcd* keep the names of etcd's alerts.
 # The annotation `runbook` is a path in Cairn's source repository.
-#
-# Version 0.2.0 exports three metrics only under their old names, so their rules read "new or old". `or` ignores the
-# metric name, so a member that exports both counts once.
 groups:
   - name: members
     rules:
@@ -228,7 +225,7 @@ groups:
           description: "No write to {{ $labels.data_dir }} becomes durable. Check the disk. The member resumes when the disk responds again."
           runbook: docs/troubleshooting/alerts.md#cairndiskstalled
       - alert: cairnDiskDamages
-        expr: (cairn_db_corrupt_pages_total or cairn_db_damaged_runs_total) > 0
+        expr: cairn_db_corrupt_pages_total > 0
         labels:
           severity: warning
         annotations:
@@ -236,7 +233,7 @@ groups:
           description: "The member repairs pages automatically where possible. Replace the disk of {{ $labels.data_dir }} before it corrupts more data."
           runbook: docs/troubleshooting/alerts.md#cairndiskdamages
       - alert: cairnDatabaseLost
-        expr: (cairn_db_unrepaired_pages or cairn_db_lost_runs) > 0
+        expr: cairn_db_unrepaired_pages > 0
         for: 5m
         labels:
           severity: critical
@@ -293,16 +290,6 @@ groups:
           summary: "{{ $labels.job }}: backup problem {{ $labels.problem }}"
           description: "Run `cairnctl backup status` to see the member, the cause and the next step. See docs/troubleshooting/doctor.md#{{ $labels.problem }}"
           runbook: docs/troubleshooting/alerts.md#cairnbackupproblem
-      - alert: cairnBackupLate
-        # Members of 0.2.0 only. Newer ones take --backup-interval into account and report log-stopped.
-        expr: max by (cluster, job, store) (cairn_backup_lag_seconds unless on (instance) cairn_backup_problems) > 300
-        for: 5m
-        labels:
-          severity: critical
-        annotations:
-          summary: "{{ $labels.job }}: the newest recovery point is {{ $value | humanizeDuration }} old"
-          description: "Newer writes are not backed up. Run `cairnctl backup status`, and check the uploader's log."
-          runbook: docs/troubleshooting/alerts.md#cairnbackuplate
       - alert: cairnBackupStopped
         expr: sum by (cluster, job, store) (cairn_backup_is_shipping) == 0
         for: 5m
@@ -322,10 +309,7 @@ groups:
           description: "A base backup is expected every day. Run `cairnctl backup status`. Delete nothing from the repository until a new one is complete."
           runbook: docs/troubleshooting/alerts.md#cairnbackupimageold
       - alert: cairnBackupHole
-        # Filter first: after an upgrade, only the old name may include a recent gap.
-        expr: >-
-          sum by (cluster, job, store)
-            (increase(cairn_backup_gaps_total[1h]) > 0 or increase(cairn_backup_holes_total[1h]) > 0)
+        expr: sum by (cluster, job, store) (increase(cairn_backup_gaps_total[1h])) > 0
         labels:
           severity: warning
         annotations:

@@ -2,11 +2,9 @@
 rule_files: [alerts.yml]
 evaluation_interval: 30m
 tests:
-  - name: the backup is late, has stopped, or has an old base backup
+  - name: the backup has stopped, or has an old base backup
     interval: 1m
     input_series:
-      - {series: 'cairn_backup_lag_seconds{job="cairn", instance="m1", store="late"}', values: '3600x3600'}
-      - {series: 'cairn_backup_is_shipping{job="cairn", instance="m1", store="late"}', values: '1x3600'}
       - {series: 'cairn_backup_is_shipping{job="cairn", instance="m1", store="stopped"}', values: '0x3600'}
       - {series: 'cairn_backup_is_shipping{job="cairn", instance="m2", store="stopped"}', values: '0x3600'}
       - {series: 'cairn_backup_image_timestamp_seconds{job="cairn", instance="m1", store="old"}', values: '7200x3600'}
@@ -15,6 +13,5 @@ tests:
       - expr: count by (alertname, store) (ALERTS{alertstate="firing"})
         eval_time: 60h
         exp_samples:
-          - {labels: '{alertname="cairnBackupLate", store="late"}', value: 1}
           - {labels: '{alertname="cairnBackupStopped", store="stopped"}', value: 1}
           - {labels: '{alertname="cairnBackupImageOld", store="old"}', value: 1}

@@ -26,7 +26,7 @@ tests:
       - {series: 'cairn_backup_is_shipping{job="cairn", instance="m1", store="s"}', values: '1x300'}
       - {series: 'cairn_backup_is_shipping{job="cairn", instance="m2", store="s"}', values: '0x300'}
       - {series: 'cairn_backup_image_timestamp_seconds{job="cairn", instance="m1", store="s"}', values: '1x300'}
-      - {series: 'cairn_backup_holes_total{job="cairn", instance="m1", store="s"}', values: '1x300'}
+      - {series: 'cairn_backup_gaps_total{job="cairn", instance="m1", store="s"}', values: '1x300'}
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 290m, exp_samples: []}
 
@@ -121,15 +121,13 @@ tests:
           - {labels: '{alertname="etcdHighNumberOfFailedGRPCRequests", grpc_method="Txn", severity="critical"}', value: 1}
           - {labels: '{alertname="etcdGRPCRequestsSlow", grpc_method="Range", severity="critical"}', value: 1}
 
-  - name: corrupt pages; m1 exports both names, m2 only those of 0.2.0, m3 only the new ones
+  - name: corrupt pages
     interval: 1m
     input_series:
-      - {series: 'cairn_db_damaged_runs_total{job="cairn", instance="m1"}', values: '3x20'}
-      - {series: 'cairn_db_lost_runs{job="cairn", instance="m1"}', values: '0x8 3 0x10'}
       - {series: 'cairn_db_corrupt_pages_total{job="cairn", instance="m1"}', values: '3x20'}
       - {series: 'cairn_db_unrepaired_pages{job="cairn", instance="m1"}', values: '0x8 3 0x10'}
-      - {series: 'cairn_db_damaged_runs_total{job="cairn", instance="m2"}', values: '1x20'}
-      - {series: 'cairn_db_lost_runs{job="cairn", instance="m2"}', values: '1x20'}
+      - {series: 'cairn_db_corrupt_pages_total{job="cairn", instance="m2"}', values: '1x20'}
+      - {series: 'cairn_db_unrepaired_pages{job="cairn", instance="m2"}', values: '1x20'}
       - {series: 'cairn_db_corrupt_pages_total{job="cairn", instance="m3"}', values: '1x20'}
       - {series: 'cairn_db_unrepaired_pages{job="cairn", instance="m3"}', values: '1x20'}
     promql_expr_test:
@@ -197,10 +195,10 @@ tests:
         exp_samples:
           - {labels: '{alertname="cairnBackupProblem", problem="no-access", severity="warning"}', value: 1}
 
-  - name: a gap in the backup, under the old and the new metric name
+  - name: a gap in the backup
     interval: 1m
     input_series:
-      - {series: 'cairn_backup_holes_total{job="cairn", instance="m1", store="s"}', values: '0x30 1x90'}
+      - {series: 'cairn_backup_gaps_total{job="cairn", instance="m1", store="s"}', values: '0x30 1x90'}
       - {series: 'cairn_backup_gaps_total{job="cairn", instance="m2", store="new"}', values: '0x30 1x90'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})

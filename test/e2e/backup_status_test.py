@@ -319,6 +319,4 @@ def test_etcd_among_the_endpoints(t):
 
 @pytest.mark.nightly
 def test_the_previous_release_among_the_members(t):
-    if 'CAIRN_OLDER' not in OUTER_ENV:
-        raise Skip('CAIRN_OLDER is not set')
-    check_mixed(t, pathlib.Path(OUTER_ENV['CAIRN_OLDER']))
+    check_mixed(t, t.previous_release())

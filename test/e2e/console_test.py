@@ -130,7 +130,7 @@ def test_overview(t):
 
 
 def test_findings(t):
-    """Derives doctor's findings from the metrics of Cairn, Cairn 0.2.0 and etcd members."""
+    """Derives doctor's findings from the metrics of Cairn and etcd members."""
     b = open_console(t, t.server().start())
 
     def findings(values, errors=(), backup=None, **member):
@@ -156,7 +156,6 @@ def test_findings(t):
             (quota, ['critical quota_nearly_full']), (cairn, []),
             ({**cairn, 'cairn_db_used_bytes': 85}, ['warning quota_usage_high']),
             ({'cairn_db_corrupt_pages_total': 1, 'cairn_db_unrepaired_pages': 0}, ['warning corrupt_pages_found']),
-            ({'cairn_db_damaged_runs_total': 1, 'cairn_db_lost_runs': 1}, ['critical corrupt_pages_unrepaired']),
             ({'cairn_db_unrepaired_pages': 1, **condition('corrupt_pages_found', 'warning')}, ['critical corrupt_pages_unrepaired']),
             ({'etcd_server_has_leader': 0}, ['critical no_leader']),
             ({'etcd_server_has_leader': 0, **condition('data_files_lost', 'critical')}, ['critical data_files_lost']),

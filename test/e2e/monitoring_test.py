@@ -20,8 +20,7 @@ RUNBOOK = 'docs/troubleshooting/alerts.md'
 DASHBOARD = ROOT / 'contrib/grafana/cairn.json'
 METRIC = re.compile(r'\b(?:etcd|cairn|process|grpc_server)_\w+')
 # exported only after the first corruption; page_repair_test.py checks the new names, metrics_test.c the old ones
-CORRUPTION_METRICS = {'cairn_db_corrupt_pages_total', 'cairn_db_unrepaired_pages', 'cairn_db_damaged_runs_total',
-                      'cairn_db_lost_runs'}
+CORRUPTION_METRICS = {'cairn_db_corrupt_pages_total', 'cairn_db_unrepaired_pages'}
 PANEL_SERIES_MAX = 15
 
 

@@ -289,29 +289,17 @@ def test_a_member_with_another_key_is_reported(t):
     status_shows(c.start(), 'uses an authentication key that this member lacks')
 
 
-def test_a_repository_of_0_2_0_is_restored_and_continued(t):
-    """test/data/backup-0.2.0.tar.gz: the repository and data directory of a 0.2.0 member that wrote a, b and c."""
+def test_a_repository_begun_by_0_2_0(t):
+    """test/data/backup-0.2.0.tar.gz: a repository and data directory. 0.2.0 wrote a, b and c, and 0.3.0 then wrote d."""
     with tarfile.open(ROOT / 'test' / 'data' / 'backup-0.2.0.tar.gz') as tar:
         tar.extractall(t.dir)
     url = f'file://{t.dir}/repository'
-    r = restored(t, url)
-    assert keys(r) == ['a', 'b', 'c'] and 'unchained' in r.output, r.output
+    assert keys(restored(t, url)) == ['a', 'b', 'c', 'd']
+    assert keys(restored(t, url, '--to', 4)) == ['a', 'b', 'c']
+    assert '`cairnutl backup get` of version 0.3.0' in restore_error(t, url, '--to', 3)
     s = server(t, url, data_dir=t.dir / 'default.etcd').start()
-    put(s, 'd')
+    put(s, 'e')
+    s.ctl('backup', 'check')
     s.stop()
     assert len(list((t.dir / 'repository').glob('0*'))) == 1
-    assert keys(restored(t, url)) == ['a', 'b', 'c', 'd']
-
-
-def test_a_compaction_during_an_upgrade_keeps_the_ancestry(t):
-    with tarfile.open(ROOT / 'test' / 'data' / 'backup-0.2.0.tar.gz') as tar:
-        tar.extractall(t.dir)
-    s = t.server(data_dir=t.dir / 'default.etcd').start()
-    for key in 'abcd':
-        revision = s.json('put', key, 'again')['header']['revision']
-    s.ctl('compact', str(revision), '--physical')
-    s.stop()
-    s.args = ['--backup-to', f'file://{t.dir}/repository']
-    s.start().ctl('backup', 'wait')
-    s.stop()
-    assert keys(restored(t, s.args[1])) == ['a', 'b', 'c', 'd']
+    assert keys(restored(t, url)) == ['a', 'b', 'c', 'd', 'e']

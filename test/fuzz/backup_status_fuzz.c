@@ -31,7 +31,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct backup_report first, second;
     struct buf again = BUF_INIT;
     if (backup_report_decode(slice_make(data, size), &first) == 0) {
-        backup_member_state_encode(&first.state, &again);
+        backup_report_encode(&(struct backup_report){.state = first.state}, &again);
         int err = backup_report_decode(buf_slice(&again), &second);
         const struct backup_member_state states[2] = {first.state, second.state};
         ensure(err == 0 && states[1].member_id == states[0].member_id);

@@ -7,7 +7,6 @@ pass after each kill.
 etcd 3.5, 3.6, 3.7 or an older Cairn then opens the directory unchanged. It must serve all acknowledged writes, and
 write, compact and defragment. Cairn then takes over again.
 
-CAIRN_OLDER  path of the older Cairn binary
 CHURN_OPS    writes on each server (6000)
 CHURN_KILLS  kills per phase (4)
 """
@@ -118,8 +117,6 @@ def test_churn(t, version):
 
 
 def test_churn_older_cairn(t):
-    older = OUTER_ENV.get('CAIRN_OLDER')
-    if older is None:
-        raise Skip('CAIRN_OLDER is not set')
+    older = str(t.previous_release())
     client = reference.client(t.build)
     hand_over(t, client, older)

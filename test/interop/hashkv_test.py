@@ -43,9 +43,7 @@ def test_hashkv_matches_etcd(t, version):
 
 def test_no_false_alarm_with_older_cairn(t):
     """Members compare hashes every second during an upgrade, also when the newest revision is compacted."""
-    older = OUTER_ENV.get('CAIRN_OLDER')
-    if older is None:
-        raise Skip('CAIRN_OLDER is not set')
+    older = str(t.previous_release())
     c = Cluster(t, binary=[older, None, None], args=['--corrupt-check-time=1s']).start()
     for leader in c.members[:2]:
         make_leader(c, leader, True)

@@ -117,34 +117,6 @@ def findings(c, members):
     return {f['identifier']: f for f in report['findings']}, report.get('migration', {}).get('verdict')
 
 
-@pytest.mark.parametrize('misread', [1, 2])
-def test_member_list_that_0_2_0_has_misread_is_detected_and_repaired(t, misread):
-    """Follows "Repair different member lists". 0.2.0 has saved its list in a Raft snapshot, so an upgrade keeps it."""
-    if 'CAIRN_OLDER' not in OUTER_ENV:
-        raise Skip('CAIRN_OLDER is not set')
-    c = grown_cluster(t)
-    m1, m2, m3 = c.members
-    ids = {m: member_id(c, m) for m in c.members}
-    for binary in (OUTER_ENV['CAIRN_OLDER'], None):
-        for m in c.members[:misread]:
-            m.args = ['--snapshot-count=5']
-            replace(t, m, binary)
-            until(f'{m.name} responds', lambda: c.status([m]))
-        put_many(c.wait([m1, m3]).leader(), 20)
-        for members in ([m1], [m3], c.members):
-            found, verdict = findings(c, members)
-            assert 'is a learner according to ' + m1.url in found['member_list_mismatch']['what'], found
-            assert verdict == 'blocked'
-    for m in (m2, m3):
-        c.ctl('member', 'promote', ids[m], ok=False)
-    for m in (m2, m3):
-        replace(t, m, m.binary)
-        c.wait()
-    assert 'member_list_mismatch' not in findings(c, c.members)[0]
-    assert [member_list(c, m) for m in c.members] == [all_voters(c)] * 3
-    c.assert_equal()
-
-
 def test_updated_peer_url_is_used(t):
     c = grown_cluster(t)
     m1, m2, m3 = c.members

@@ -28,6 +28,4 @@ def test_recovers_etcd_data_directory(t):
 
 
 def test_recovers_older_cairn_data_directory(t):
-    if 'CAIRN_OLDER' not in OUTER_ENV:
-        raise Skip('CAIRN_OLDER is not set')
-    check_recovery(t, OUTER_ENV['CAIRN_OLDER'], 'cairnutl')
+    check_recovery(t, t.previous_release(), 'cairnutl')

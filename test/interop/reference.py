@@ -6,6 +6,7 @@ name a directory of prebuilt binaries: <dir>/etcd-3.5/bin/etcd and so on.
 usage: python3 test/interop/reference.py [--build build] VERSION...      (builds them and prints their directories)
 """
 import argparse
+import fcntl
 import os
 import pathlib
 import shutil
@@ -20,6 +21,8 @@ from cairn_test import OUTER_ENV, PROXY_ENV, environment
 VERSIONS = ['3.5', '3.6', '3.7']  # the newest patch release of each
 OLD_RELEASES = ['3.5.0', '3.5.4', '3.5.9', '3.5.16', '3.6.0']  # these have bugs that leave traces in a data directory
 PROGRAMS = {'etcd': 'server', 'etcdctl': 'etcdctl', 'etcdutl': 'etcdutl'}
+
+PREVIOUS_RELEASE = '8ef3f7e8'  # the commit of Cairn 0.3.0
 
 
 class Missing(unittest.SkipTest):
@@ -50,6 +53,23 @@ def programs(build, version):
         if not (bin_dir / name).exists():
             go_build(HERE / f'etcd-{version}', bin_dir / name, f'go.etcd.io/etcd/{PROGRAMS[name]}/v3')
     return {name: bin_dir / name for name in names}
+
+
+def previous_cairn(build):
+    """Returns the path of the previous release's server, beside its tools. The first use builds it from the git history."""
+    tree = build / 'interop' / f'cairn-{PREVIOUS_RELEASE}'
+    tree.mkdir(parents=True, exist_ok=True)
+    with open(tree.with_suffix('.lock'), 'w') as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (tree / 'is-built').exists():
+            for command in (['git', '-C', HERE.parent.parent, 'archive', '-o', tree / 'source.tar', PREVIOUS_RELEASE],
+                            ['tar', 'xf', 'source.tar'], ['make', 'programs']):
+                r = subprocess.run(command, cwd=tree, capture_output=True, text=True, timeout=3000,
+                                   env=environment({k: v for k, v in OUTER_ENV.items() if k.startswith('GIT_CONFIG')}))
+                if r.returncode != 0:
+                    raise Missing(f'cannot build the previous release, which needs the whole git history: {(r.stdout + r.stderr)[-300:]}')
+            (tree / 'is-built').touch()
+    return tree / 'build' / 'bin' / 'cairn'
 
 
 def build_go_client(build, directory, name):

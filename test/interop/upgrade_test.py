@@ -1,7 +1,6 @@
 """Rolling upgrade of three members from an older Cairn to the current build, and rollback, under load.
 
-No acknowledged write may be lost, and all members must have equal hashes at each step. CAIRN_OLDER is the path of
-the older binary.
+No acknowledged write may be lost, and all members must have equal hashes at each step.
 """
 import pathlib
 import threading
@@ -48,9 +47,7 @@ def rolling_restart(c, binary):
 
 
 def check_upgrade_and_rollback(t, is_tls):
-    older = OUTER_ENV.get('CAIRN_OLDER')
-    if older is None:
-        raise Skip('CAIRN_OLDER is not set')
+    older = str(t.previous_release())
     c = Cluster(t, is_tls=is_tls, binary=older).start()
     current_binary = str(t.bin('cairn'))
     for binary in (current_binary, older, current_binary):
@@ -69,9 +66,7 @@ def test_upgrade_and_rollback_over_tls(t):
 
 def test_both_versions_share_a_repository(t):
     """Both versions upload to one repository alternately, and each can restore it, with and without encryption."""
-    older = OUTER_ENV.get('CAIRN_OLDER')
-    if older is None:
-        raise Skip('CAIRN_OLDER is not set')
+    older = str(t.previous_release())
     programs = [pathlib.Path(older), t.bin('cairn')]
     cert, key = key_pair(t, 'backup', ['rsa:2048'])
     for name, encrypt, decrypt in (('plain', [], []), ('encrypted', ['--backup-encrypt-to', str(cert)], ['--key', str(key)])):
@@ -86,27 +81,5 @@ def test_both_versions_share_a_repository(t):
             for reader in programs:
                 file = t.dir / f'{name}-{n}-{programs.index(reader)}.db'
                 out = t.run([str(reader.with_name('cairnutl')), 'backup', 'get', str(file), f'file://{repository}', *decrypt])[0]
-                assert f'revision {revision} (' in out or f'revision {revision} of' in out, out  # 0.2.0 prints "of"
+                assert f'revision {revision} (' in out, out
         assert len(list(repository.glob('0*'))) == 1
-
-
-def test_status_prefers_a_newer_member(t):
-    """Version 0.2.0 reports only on itself. Its answer must not hide a problem that newer members report."""
-    older = OUTER_ENV.get('CAIRN_OLDER')
-    if older is None:
-        raise Skip('CAIRN_OLDER is not set')
-    (t.dir / 'repository').mkdir()
-    c = Cluster(t, args=['--backup-interval', '1s'])
-    for m in c.members:
-        m.args = ['--backup-to', f'file://{t.dir}/repository']
-    old, *new = c.members
-    old.binary = older
-    c.start()
-    old.stop()
-    old.args = ['--backup-to', f'file://{t.dir}/missing']
-    old.start()
-    problem = f'{old.name}: cannot use the backup repository'
-    until('the newer members see the problem', lambda: problem in c.ctl('doctor', members=new, ok=False)[0])
-    for command in (['doctor'], ['backup', 'status']):
-        out, _, rc = c.ctl(*command, members=[old], ok=False)
-        assert rc != 0 and problem in out, out

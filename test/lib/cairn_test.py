@@ -266,6 +266,11 @@ class Test:
         import reference  # in test/interop, which the benchmarks do not all have on their path
         return reference.programs(self.build, version)
 
+    def previous_release(self):
+        """Returns the path of `cairn` of the previous release. The first use builds it, so only nightly tests may call this."""
+        import reference
+        return reference.previous_cairn(self.build)
+
     def run(self, cmd, ok=True, input=None, env=None, timeout=HANG_S * 5):
         """Runs a command in the test directory and returns (stdout, stderr, exit status). With `ok`, a nonzero status
         fails the test.

@@ -40,8 +40,5 @@ struct metrics {
 
 /* Returns the family's HELP text. */
 const char *metrics_help(enum metric_id id);
-/* Returns the family whose series are exported under the name of `id`: its replacement if `id` is
- * a deprecated name, otherwise `id`. */
-enum metric_id metrics_source(enum metric_id id);
 
 #endif

@@ -59,24 +59,6 @@ const char *metrics_help(enum metric_id id)
     return defs[id].help;
 }
 
-enum metric_id metrics_source(enum metric_id id)
-{
-    /* Names of 0.2.0, kept so that existing alerts and dashboards do not go silent. */
-    static const struct {
-        enum metric_id deprecated, replacement;
-    } renames[] = {
-        {METRIC_BACKUP_HOLES_TOTAL, METRIC_BACKUP_GAPS_TOTAL},
-        {METRIC_DB_DAMAGED_RUNS_TOTAL, METRIC_DB_CORRUPT_PAGES_TOTAL},
-        {METRIC_DB_LOST_RUNS, METRIC_DB_UNREPAIRED_PAGES},
-    };
-    for (size_t i = 0; i < ARRAY_LEN(renames); i++) {
-        if (renames[i].deprecated == id) {
-            return renames[i].replacement;
-        }
-    }
-    return id;
-}
-
 enum metric_kind metrics_kind(enum metric_id id)
 {
     return defs[id].kind;

@@ -116,6 +116,6 @@ void metrics_write(struct metrics *m, struct buf *out)
         m->collectors[i].fn(m->collectors[i].arg, m);
     }
     for (int id = 0; id < METRIC_COUNT; id++) {
-        append_family(out, &m->families[metrics_source((enum metric_id)id)], (enum metric_id)id);
+        append_family(out, &m->families[id], (enum metric_id)id);
     }
 }

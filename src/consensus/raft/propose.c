@@ -8,7 +8,7 @@
  * and no member passes it on. Its sender can therefore tell when it has been lost.
  *
  * A leader offers this by repeating its term in the `log_term` of its heartbeats. Its machine may
- * restart as etcd or Cairn 0.2.0 before a bound proposal arrives. The proposal therefore carries the
+ * restart as etcd before a bound proposal arrives. The proposal therefore carries the
  * previous term as its `term`, which makes those ignore it as stale.
  */
 #include "raft/internal.h"

@@ -4,7 +4,7 @@
  *
  * Each member reports its priority in its heartbeat responses, and reports 0 while it is unfit to
  * lead. It also reports how many voters it is connected to, because a leader that reaches fewer
- * would cut a member off. etcd and Cairn 0.2.0 report nothing, and count as having the default.
+ * would cut a member off. etcd reports nothing, and counts as having the default.
  *
  * Damping: a member is preferred only after STABLE_MS of unbroken responses. When it regains
  * leadership, or a transfer to it starts, it is not preferred again for HOLD_MS. Each short turn

@@ -33,7 +33,7 @@ struct restore_barrier_status {
     struct restore_barrier_plan plan;
     uint64_t objects_done;
     uint64_t objects_total;
-    uint64_t start_revision; /* first revision of the new cluster; 0 in plans of version 0.2.0 */
+    uint64_t start_revision; /* first revision of the new cluster */
     uint64_t attempt;        /* for the reservation (backup/recovery/reservation.c) */
     uint64_t request_nonce;  /* of the machine's pending request for /cairn/join; 0: none */
     /* For a bootstrap (backup/auto_restore/bootstrap.c). Until the machine has staged a cluster,

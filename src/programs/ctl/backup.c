@@ -116,7 +116,7 @@ static void show(const struct backup_status *s, struct buf *out)
     show_findings(s, BACKUP_NOTE, out);
 }
 
-/* ---- status as JSON; keeps the keys of version 0.2.0 ---- */
+/* ---- status as JSON ---- */
 
 static void show_json_findings(const struct backup_status *s, struct buf *out)
 {

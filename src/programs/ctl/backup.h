@@ -32,7 +32,6 @@ struct ctl_backup {
     struct ctl *c;
     struct client *default_client;
     bool can_search;
-    bool has_searched;
     struct ctl_backup_source main; /* if its client is NULL, default_client is used */
     struct ctl_backup_source direct[RAFT_MEMBERS_MAX];
     size_t direct_count;
@@ -40,7 +39,7 @@ struct ctl_backup {
 };
 
 /* Creates a poller that borrows `client` until ctl_backup_destroy. With `can_search`, it tries
- * other members if that one has no status or runs Cairn 0.2.0. */
+ * other members if that one has no status. */
 struct ctl_backup *ctl_backup_create(struct ctl *c, struct client *client, bool can_search);
 /* Frees the poller and closes the clients that it opened. */
 void ctl_backup_destroy(struct ctl_backup *b);
@@ -48,9 +47,6 @@ void ctl_backup_destroy(struct ctl_backup *b);
 /* Fetches the status once. `with_revision` also fills cluster_revision, which needs a leader.
  * `requests` is a mask of enum backup_request. */
 MUST_USE int ctl_backup_poll(struct ctl_backup *b, bool with_revision, uint64_t requests);
-/* Returns true if the last successful poll was answered by Cairn 0.2.0, which reports only on
- * itself. The status of a newer member covers the whole cluster. */
-bool ctl_backup_is_from_0_2(const struct ctl_backup *b);
 /* Makes every member check its access to the repository, and polls until all results are in. That
  * takes milliseconds, or up to 15 s if the repository hangs. */
 MUST_USE int ctl_backup_check_access(struct ctl_backup *b);

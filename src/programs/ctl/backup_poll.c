@@ -55,11 +55,6 @@ static int members_list(struct ctl_backup *b, Etcdserverpb__MemberListResponse *
 
 /* ---- finding a member that has the status ---- */
 
-bool ctl_backup_is_from_0_2(const struct ctl_backup *b)
-{
-    return b->reports[0].interval_ms == 0;
-}
-
 static bool lacks_status(const struct ctl *c)
 {
     return c->error.code == GRPC_UNIMPLEMENTED ||
@@ -67,21 +62,11 @@ static bool lacks_status(const struct ctl *c)
                ERR_RPC_NO_BACKUP;
 }
 
-static bool is_reply_from_0_2(struct ctl_backup *b)
-{
-    size_t count;
-    return backup_status_decode(buf_slice(&b->main.reply), b->reports, ARRAY_LEN(b->reports),
-                                &count, &b->cluster_revision) == 0 &&
-           ctl_backup_is_from_0_2(b);
-}
-
-static bool try_endpoint(struct ctl_backup *b, struct slice endpoint, struct slice request,
-                         bool accepts_0_2)
+static bool try_endpoint(struct ctl_backup *b, struct slice endpoint, struct slice request)
 {
     source_close(&b->main);
     bool is_found = ctl_connect_to(b->c, &endpoint, 1, &b->main.client) == 0 &&
-                    call_status(b->c, b->main.client, request, &b->main.reply) == 0 &&
-                    (accepts_0_2 || !is_reply_from_0_2(b));
+                    call_status(b->c, b->main.client, request, &b->main.reply) == 0;
     if (!is_found) {
         source_close(&b->main);
     }
@@ -89,12 +74,12 @@ static bool try_endpoint(struct ctl_backup *b, struct slice endpoint, struct sli
     return is_found;
 }
 
-static bool search(struct ctl_backup *b, struct slice request, bool accepts_0_2)
+static bool search(struct ctl_backup *b, struct slice request)
 {
     struct ctl *c = b->c;
     Etcdserverpb__MemberListResponse list;
     for (size_t i = 0; c->endpoint_count > 1 && i < c->endpoint_count; i++) {
-        if (try_endpoint(b, gocompat_trim(c->endpoints[i]), request, accepts_0_2)) {
+        if (try_endpoint(b, gocompat_trim(c->endpoints[i]), request)) {
             return true;
         }
     }
@@ -102,7 +87,7 @@ static bool search(struct ctl_backup *b, struct slice request, bool accepts_0_2)
     for (size_t i = 0; i < count; i++) {
         const Etcdserverpb__Member *m = list.members[i];
         if (m->n_clienturls > 0 &&
-            try_endpoint(b, slice_cstr(m->clienturls[0]), request, accepts_0_2)) {
+            try_endpoint(b, slice_cstr(m->clienturls[0]), request)) {
             return true;
         }
     }
@@ -116,13 +101,10 @@ static int poll_main(struct ctl_backup *b, struct slice request)
     bool is_found = b->main.client != NULL;
     int rc =
         call_status(b->c, is_found ? b->main.client : b->default_client, request, &b->main.reply);
-    /* The search is slow if a member is down, so a newer member is looked for only once. */
-    bool wants_newer = rc == 0 && !b->has_searched && is_reply_from_0_2(b);
-    if (!b->can_search || (rc == 0 ? !wants_newer : !(is_found || lacks_status(b->c)))) {
+    if (rc == 0 || !b->can_search || !(is_found || lacks_status(b->c))) {
         return rc;
     }
-    b->has_searched = true;
-    if (search(b, request, false) || (rc != 0 && search(b, request, true))) {
+    if (search(b, request)) {
         return 0;
     }
     /* If no member has it, the last call restores the error and the advice. */
@@ -159,11 +141,9 @@ static void use_own_report(struct slice reply, struct backup_report *r)
     struct backup_report *all = mem_alloc_array(RAFT_MEMBERS_MAX + 1, sizeof(*all));
     size_t count;
     int64_t revision;
-    if (backup_status_decode(reply, all, RAFT_MEMBERS_MAX + 1, &count, &revision) == 0) {
-        bool is_old_uploader = all[0].interval_ms == 0 && all[0].state.is_uploading;
-        if (all[0].state.member_id == r->state.member_id || is_old_uploader) {
-            *r = all[0];
-        }
+    if (backup_status_decode(reply, all, RAFT_MEMBERS_MAX + 1, &count, &revision) == 0 &&
+        all[0].state.member_id == r->state.member_id) {
+        *r = all[0];
     }
     mem_free(all);
 }

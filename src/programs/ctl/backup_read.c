@@ -47,7 +47,7 @@ static int use_cluster_repository(struct ctl *c, struct ctl_backup *b, bool is_r
         s->uploader != NULL && s->uploader->url.len > 0 ? s->uploader : &s->reports[0];
     if (r->location.len == 0 && !slice_has_prefix(r->url, SLICE_LIT("file://"))) {
         return cli_fail(&c->fail, CLI_RC_ERROR,
-                        "members of version 0.2.0 do not report their repository's endpoint");
+                        "the member did not report its repository's endpoint");
     }
     append_argument(c->cli, r->location.len > 0 ? r->location : r->url);
     /* A recent time can be restored only after the next upload. If that fails, the restore plan

@@ -262,11 +262,8 @@ static void metrics_facts(struct slice metrics, double now_s, struct doctor_memb
         metrics_parse_quantile(metrics, "etcd_network_peer_round_trip_time_seconds", 0.99,
                                ROUND_TRIP_SAMPLES_MIN, OUTLIERS);
     m->stalled_s = metrics_parse_max(metrics, "cairn_disk_stalled_seconds");
-    /* Version 0.2.0 exports only the second name of each pair. fmax ignores NAN. */
-    m->corrupt_extents = fmax(metrics_parse_max(metrics, "cairn_db_corrupt_pages_total"),
-                              metrics_parse_max(metrics, "cairn_db_damaged_runs_total"));
-    m->unrepaired_extents = fmax(metrics_parse_max(metrics, "cairn_db_unrepaired_pages"),
-                                 metrics_parse_max(metrics, "cairn_db_lost_runs"));
+    m->corrupt_extents = metrics_parse_max(metrics, "cairn_db_corrupt_pages_total");
+    m->unrepaired_extents = metrics_parse_max(metrics, "cairn_db_unrepaired_pages");
     m->fd_usage = metrics_parse_max(metrics, "process_open_fds") /
                   metrics_parse_max(metrics, "process_max_fds");
     /* Count at least one hour, so that the first elections after a start are no finding. */
@@ -318,7 +315,7 @@ static int conditions_decode(struct ctl *c, struct slice msg, struct doctor_memb
     return 0;
 }
 
-/* etcd and Cairn 0.2.0 do not implement the method. */
+/* etcd does not implement the method. */
 static void collect_conditions(struct ctl *c, struct client *client, struct doctor_member *m)
 {
     struct buf reply = BUF_INIT;
@@ -654,23 +651,17 @@ static void add_backup_findings(struct doctor_collector *col, const struct backu
 }
 
 /* Any member with a backup status reports for all members. */
-static void collect_backup_from(struct doctor_collector *col, bool accepts_0_2)
+static void collect_backup(struct doctor_collector *col)
 {
     for (size_t i = 0; i < col->probe_count && col->state.reported == NULL; i++) {
         if (col->probes[i].status != NULL) {
             struct ctl_backup *b = ctl_backup_create(col->c, col->probes[i].client, false);
-            if (ctl_backup_check_access(b) == 0 && (accepts_0_2 || !ctl_backup_is_from_0_2(b))) {
+            if (ctl_backup_check_access(b) == 0) {
                 add_backup_findings(col, &b->status);
             }
             ctl_backup_destroy(b);
         }
     }
-}
-
-static void collect_backup(struct doctor_collector *col)
-{
-    collect_backup_from(col, false);
-    collect_backup_from(col, true);
 }
 
 static bool is_local(const char *endpoint)

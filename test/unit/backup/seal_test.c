@@ -84,7 +84,7 @@ static void a_sealed_object_is_still_readable(void **state)
         struct slice content;
         struct buf error = BUF_INIT;
         assert_int_equal(backup_seal_verify(&old_key, NAME, rcbuf_slice(object), &seal, &error), 0);
-        assert_true(seal.is_chained && seal.is_encrypted == is_encrypted && seal.timeline_id == 5);
+        assert_true(seal.is_encrypted == is_encrypted && seal.timeline_id == 5);
         assert_string_equal(seal.previous.name, OTHER);
         assert_true(seal.previous.hash == 6 && seal.hash == 9);
         assert_int_equal(cms_decrypt(private_key, &object, &error), 0);

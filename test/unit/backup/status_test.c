@@ -141,10 +141,6 @@ static void reports_of_other_versions_are_decoded(void **state)
     (void)state;
     struct buf b = BUF_INIT, text = BUF_INIT;
     struct backup_report r;
-    backup_member_state_encode(&(struct backup_member_state){.member_id = 9, .is_failing = true},
-                               &b);
-    assert_int_equal(backup_report_decode(buf_slice(&b), &r), 0);
-    assert_true(r.state.member_id == 9 && backup_report_has(&r, BACKUP_PROBLEM_NO_ACCESS));
     make_healthy();
     backup_report_add(&reports[0], BACKUP_PROBLEM_NO_ACCESS, SLICE_LIT("a\033[2Jb"));
     backup_finding_text(&(struct backup_finding){BACKUP_PROBLEM_NO_ACCESS, &reports[0]}, &text);
@@ -178,10 +174,6 @@ static void status_survives_invalid_utf8(void **state)
                      0);
     assert_true(slice_equal(decoded[0].url, reports[0].url));
     assert_true(slice_equal_cstr(decoded[0].details[BACKUP_PROBLEM_NO_ACCESS], "caf\xc3"));
-    /* Version 0.2.0 sends the repository's name as it is. */
-    assert_int_equal(
-        backup_status_decode(SLICE_LIT("\x0a\x01\xe9"), decoded, MEMBERS, &count, &revision), 0);
-    assert_true(slice_equal_cstr(decoded[0].url, "\xe9"));
     buf_deinit(&wire);
 }
 

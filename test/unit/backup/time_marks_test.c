@@ -3,8 +3,7 @@
  * Table-driven tests of time marks, which resolve a time to a revision.
  *
  * "10-20@105 100=10 103=20" is a segment of the revisions (10, 20] with second 105 in its name and
- * two marks. "/3" after a mark is its auth version. A leading '~' denotes a segment written by
- * version 0.2.0.
+ * two marks. "/3" after a mark is its auth version.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -40,14 +39,6 @@ static const struct row {
       "20-20@124 111=20 124=20"},
      115,
      20},
-    {"a paused uploader of 0.2.0",
-     {"~5-10@100 100=10", "~10-10@115 115=10", "~10-20@112 112=20"},
-     108,
-     REJECTED},
-    {"0.2.0 with a clock that was ahead",
-     {"~5-10@100 100=10", "~10-20@7300 7300=10 7300=20"},
-     200,
-     REJECTED},
     {"a clock was ahead, then writes",
      {"5-10@100 100=10", "10-10@7305 7304=10 7305=10", "10-20@112 110=10 111=20",
       "20-30@116 111=20 115=30", "30-40@120 115=30 116=31 119=40", "40-40@132 119=40 132=40"},
@@ -81,7 +72,7 @@ static const struct row {
 static void object_parse(const char *text, struct backup_segment *log, struct backup_header *head)
 {
     char *at;
-    *log = (struct backup_segment){.from = strtoll(text + (text[0] == '~'), &at, 10)};
+    *log = (struct backup_segment){.from = strtoll(text, &at, 10)};
     log->to = strtoll(at + 1, &at, 10);
     log->time_s = strtoll(at + 1, &at, 10);
     for (head->mark_count = 0; *at != '\0'; head->mark_count++) {
@@ -107,7 +98,7 @@ static void times_resolve_or_are_rejected(void **state)
         for (size_t i = 0; i < list.segment_count; i++) {
             object_parse(r->objects[i], &logs[i], &head);
             if (backup_time_is_near(&list, i, r->time_s)) {
-                backup_time_search_add(&search, &logs[i], &head, r->objects[i][0] != '~');
+                backup_time_search_add(&search, &logs[i], &head);
             }
         }
         int err = backup_time_search_finish(&search, &list, &found, &error);

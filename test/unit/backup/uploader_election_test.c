@@ -121,8 +121,7 @@ static void member_state_round_trips(void **state)
                                           {90, 1700, BACKUP_INTACT},
                                           3,
                                           512};
-    backup_member_state_encode(&w, &b);
-    assert_true(b.len <= 512); /* the limit of version 0.2.0 */
+    backup_report_encode(&(struct backup_report){.state = w}, &b);
     struct backup_report report;
     assert_int_equal(backup_report_decode(buf_slice(&b), &report), 0);
     got = report.state;

@@ -269,32 +269,6 @@ static void test_collectors_run_on_each_scrape(void **state)
     metrics_destroy(m);
 }
 
-static void test_deprecated_names_are_exported(void **state)
-{
-    (void)state;
-    static const char *const expected[] = {
-        "\ncairn_backup_gaps_total{store=\"x\"} 1\n",
-        "\ncairn_backup_holes_total{store=\"x\"} 1\n",
-        "\ncairn_db_corrupt_pages_total{data_dir=\"x\"} 2\n",
-        "\ncairn_db_damaged_runs_total{data_dir=\"x\"} 2\n",
-        "\ncairn_db_unrepaired_pages{data_dir=\"x\"} 3\n",
-        "\ncairn_db_lost_runs{data_dir=\"x\"} 3\n",
-        "# HELP cairn_db_lost_runs Deprecated",
-    };
-    struct metrics *m = metrics_create();
-    struct buf got = BUF_INIT;
-    const char *labels[] = {"x"};
-    metric_set(metrics_with(m, METRIC_BACKUP_GAPS_TOTAL, labels), 1);
-    metric_set(metrics_with(m, METRIC_DB_CORRUPT_PAGES_TOTAL, labels), 2);
-    metric_set(metrics_with(m, METRIC_DB_UNREPAIRED_PAGES, labels), 3);
-    metrics_write(m, &got);
-    for (size_t i = 0; i < ARRAY_LEN(expected); i++) {
-        assert_non_null(strstr(buf_cstr(&got), expected[i]));
-    }
-    buf_deinit(&got);
-    metrics_destroy(m);
-}
-
 /* The output is sorted by name only because the table is. Labels must be sorted by name too. */
 static void test_table_is_sorted(void **state)
 {
@@ -338,7 +312,6 @@ int main(void)
         cmocka_unit_test(test_labels_are_escaped_and_sorted),
         cmocka_unit_test(test_series_count_is_limited),
         cmocka_unit_test(test_collectors_run_on_each_scrape),
-        cmocka_unit_test(test_deprecated_names_are_exported),
         cmocka_unit_test(test_table_is_sorted),
         cmocka_unit_test(test_outliers_do_not_decide_a_quantile),
     };

@@ -46,7 +46,7 @@ static int mode_parse(struct auto_restore *ar)
 {
     if (ar->options.restore[0] == '\0' || strcmp(ar->options.restore, "refuse") == 0 ||
         strcmp(ar->options.restore, "ask") == 0) {
-        /* Peers compare the settings, and 0.2.0 knows only the spelling "ask". */
+        /* A staged plan of version 0.3.0 has this spelling. */
         ar->options.restore = ar->options.has_restore_from ? "latest" : "ask";
     }
     const char *text = ar->options.restore;
@@ -340,9 +340,6 @@ static int reserve(struct auto_restore *ar, struct buf *error)
     const struct backup_reservation r = {(int64_t)ar->staged.start_revision,
                                          ar->staged.plan.cluster_id, ar->member->name,
                                          ar->staged.attempt};
-    if (r.start_revision == 0) {
-        return 0; /* staged by version 0.2.0, whose peers do not reserve either */
-    }
     buf_append_cstr(error, "cannot record the restore in the repository: ");
     int err = backup_reservation_claim(auto_restore_reservation_repo(ar), &r, error);
     if (err != 0 && err != ERR_EXISTS && ar->options.start_revision == r.start_revision) {

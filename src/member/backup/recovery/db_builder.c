@@ -42,7 +42,6 @@ struct backup_builder {
     struct arena arena;
     struct changed_key *newest;
     uint64_t state_index; /* highest Raft index of users and roles so far */
-    int64_t state_time_s;
     struct buf lease_list; /* the newest one */
     uint64_t lease_index;  /* its Raft index, or that of the base backup */
     bool has_lease_list;
@@ -118,7 +117,6 @@ int backup_builder_open(const struct backup_builder_options *o, struct backup_bu
     b->o = *o;
     b->o.path = NULL;
     b->state_index = b->lease_index = o->base_index;
-    b->state_time_s = o->base_time_s;
     struct bolt_options bo = {.disk = o->disk,
                               .path = o->path,
                               .no_sync = true,
@@ -302,15 +300,6 @@ static int state_clear(struct backup_builder *b)
     return err != 0 ? err : schema_tx_put_storage_version(b->tx, (struct semver){0});
 }
 
-/* The Raft index orders the segments of one cluster. Version 0.2.0 also continued a timeline after
- * a snapshot restore, which resets the index. For its segments, a clearly later time decides. */
-static bool state_is_newer(const struct backup_builder *b, const struct backup_header *header,
-                           int64_t time_s)
-{
-    return header->index >= b->state_index ||
-           (header->format < BACKUP_FORMAT_SEALED && time_s > b->state_time_s + 1);
-}
-
 int backup_builder_auth_version(struct backup_builder *b, uint64_t *out, struct buf *error)
 {
     int err = backup_auth_version_read(b->tx, out);
@@ -334,10 +323,9 @@ int backup_builder_add(struct backup_builder *b, const struct backup_plan_segmen
     b->skips_lease_list = part->skips_lease_list || part->name.to > b->o.revision;
     b->index = err == 0 ? header.index : 0;
     b->has_state = err == 0 && header.has_state && !part->skips_state &&
-                   state_is_newer(b, &header, part->name.time_s);
+                   header.index >= b->state_index;
     if (b->has_state) {
         b->state_index = header.index;
-        b->state_time_s = part->name.time_s;
         err = state_clear(b);
     }
     const struct backup_segment_reader reader = {on_record, on_row, b, on_lease_list};

@@ -40,7 +40,6 @@ struct backup_builder_options {
     /* Revision, Raft index and time of the base backup. */
     int64_t base_revision;
     uint64_t base_index;
-    int64_t base_time_s;
     int64_t revision;     /* of the result */
     int64_t history_from; /* keep all versions above this; equal to `revision` for no history */
     struct backup_overrides overrides;

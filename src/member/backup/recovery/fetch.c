@@ -117,10 +117,10 @@ int backup_fetch_object(struct backup_fetch *f, const char *name, uint64_t *time
     int err = backup_seal_verify(&trust, name, rcbuf_slice(f->call.bytes), out, &text);
     if (err != 0) {
         hint_add(f, &trust, name, &text);
-    } else if (out->is_chained && *timeline_id != 0 && out->timeline_id != *timeline_id) {
+    } else if (*timeline_id != 0 && out->timeline_id != *timeline_id) {
         buf_append_cstr(&text, "it belongs to another timeline");
         err = ERR_CORRUPT;
-    } else if (out->is_chained) {
+    } else {
         *timeline_id = out->timeline_id;
     }
     if (err != 0) {

@@ -95,7 +95,6 @@ struct backup_point {
     int64_t base;
     struct backup_timeline timeline;
     uint64_t timeline_id;
-    bool is_chained; /* false: it uses objects of version 0.2.0, whose order cannot be verified */
 };
 
 /* Builds and syncs the database file of exactly `target` at `path`. On failure the partial file is

@@ -8,7 +8,7 @@
 #include "backup/recovery/db_builder.h"
 #include "backup/recovery/fetch.h"
 
-/* Downloads a piece or segment into call.bytes and verifies its seal. A chained object must belong
+/* Downloads a piece or segment into call.bytes and verifies its seal. The object must belong
  * to *timeline_id; if that is 0, the object sets it.
  * Errors: ERR_NOT_FOUND, those of backup_seal_verify, or the repository's. */
 MUST_USE int backup_fetch_object(struct backup_fetch *f, const char *name, uint64_t *timeline_id,

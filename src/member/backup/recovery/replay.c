@@ -37,7 +37,6 @@ struct replay {
     struct backup_plan plan;
     struct backup_chain chain;
     uint64_t base_index;
-    bool is_chained;
     /* Users and roles have no revision, so two marks enclose the target. */
     uint64_t users;                 /* backup_auth_version of the file so far */
     struct backup_mark users_known; /* the last moment up to the target that had these users */
@@ -98,9 +97,6 @@ static int object_load(struct replay *r, const char *name, struct backup_seal *s
     if (err == 0 && backup_header_read(rcbuf_slice(r->f->call.bytes), r->header, &content) != 0) {
         err = fail_object(r, name, "it is corrupt: it has no valid header", error);
     }
-    if (err == 0 && !seal->is_chained && !backup_header_matches_name(r->header, name)) {
-        err = fail_object(r, name, "its header contradicts its name", error);
-    }
     return err;
 }
 
@@ -159,7 +155,7 @@ static int time_resolve(struct replay *r, const struct backup_list *l)
             return err;
         }
         if (is_valid) {
-            backup_time_search_add(&search, &l->segments[i], r->header, seal.is_chained);
+            backup_time_search_add(&search, &l->segments[i], r->header);
         }
     }
     int err = backup_time_search_finish(&search, l, &found, r->error);
@@ -220,7 +216,6 @@ static int pieces_join(struct replay *r, struct backup_base_join *j)
         }
         previous_hash = seal.hash;
         r->base_index = r->header->index;
-        r->is_chained = seal.is_chained;
         progress(r);
     }
     return 0;
@@ -271,9 +266,6 @@ static bool state_applies(const struct replay *r, const struct backup_segment *s
 {
     const struct backup_header *h = r->header;
     uint64_t at_target = r->auth_version;
-    if (h->auth_version == 0) { /* version 0.2.0 did not record it */
-        return segment->from < r->plan.revision || !may_end_after_target(r, segment);
-    }
     if (at_target == 0 && !may_end_after_target(r, segment)) {
         return true;
     }
@@ -406,7 +398,6 @@ static int chain_verify(struct replay *r)
         return r->rejected.len > 0 ? ERR_CORRUPT : err;
     }
     ensure(point.revision >= r->plan.revision);
-    r->is_chained = r->is_chained && point.is_chained;
     r->plan.time_s = r->target.kind == BACKUP_LATEST ? point.time_s : r->plan.time_s;
     return 0;
 }
@@ -418,7 +409,6 @@ static int log_apply(struct replay *r, int64_t *out_last)
                                              .path = r->path,
                                              .base_revision = p->base.revision,
                                              .base_index = r->base_index,
-                                             .base_time_s = p->base.time_s,
                                              .revision = p->revision,
                                              .history_from = r->f->has_history ? r->f->history_from
                                                                                : p->revision,
@@ -554,7 +544,6 @@ static int attempt(struct replay *r, struct backup_point *out)
     out->base = r->plan.base.revision;
     out->timeline = r->timeline;
     out->timeline_id = r->timeline_id;
-    out->is_chained = r->is_chained;
     backup_plan_deinit(&r->plan);
     return err;
 }
@@ -582,10 +571,6 @@ int backup_fetch_point(struct backup_fetch *f, struct backup_timeline timeline,
     if (err != 0) {
         (void)env_remove_large(f->disk, path);
         return err;
-    }
-    if (!out->is_chained) {
-        log_warn("this recovery point uses unchained objects written by version 0.2.0; their "
-                 "checksums are valid, but a missing change to users or roles cannot be detected");
     }
     ensure(target.kind != BACKUP_TO_REVISION || out->revision == target.at);
     return 0;

@@ -5,8 +5,7 @@
  * Verification reads the base backup that `latest` uses, and the whole change log after it. That
  * base backup records the HashKV that a majority of the members had at its revision
  * (backup/uploader/quorum_check.h). The revision is restored with the same history, the file's
- * structure is checked, and its HashKV is compared. Version 0.2.0 recorded the hash in a later
- * segment instead.
+ * structure is checked, and its HashKV is compared.
  *
  * Without the decryption key of an encrypted backup, verification can only show that all objects
  * are present and unchanged.
@@ -94,7 +93,6 @@ static int segment_read(struct verifier *c, const struct backup_plan *p,
     char name[BACKUP_NAME_BYTES];
     struct backup_seal seal;
     bool is_opaque;
-    header->quorum_hash = (struct backup_quorum_hash){0};
     header->mark_count = 0;
     backup_segment_name(&c->timeline, segment, name);
     int err = object_read(c, name, &seal, &is_opaque);
@@ -109,7 +107,6 @@ static int segment_read(struct verifier *c, const struct backup_plan *p,
     backup_chain_add(chain, &entry);
     if ((is_corruption(err) || err == ERR_ACCESS) && backup_segment_precedes(segment, &p->base)) {
         buf_clear(c->error); /* no recovery point from this base backup on needs it */
-        header->quorum_hash = (struct backup_quorum_hash){0};
         return 0;
     }
     if (is_corruption(err)) {
@@ -121,13 +118,12 @@ static int segment_read(struct verifier *c, const struct backup_plan *p,
 static void users_track(struct verifier *c, const struct backup_header *h,
                         const struct backup_chain_entry *e)
 {
-    bool is_partial = e->is_chained && e->raft_index != h->index;
+    bool is_partial = e->raft_index != h->index;
     bool has_change = h->marks[0].auth_version != h->marks[h->mark_count - 1].auth_version;
     c->lacks_users = is_partial && !h->has_state && (c->lacks_users || has_change);
 }
 
-/* Reads the plan's whole change log, and keeps the last quorum hash that is restorable from its
- * base backup. */
+/* Reads the plan's whole change log. */
 static int log_read(struct verifier *c, const struct backup_plan *p)
 {
     struct backup_header *header = mem_alloc(sizeof(*header));
@@ -137,10 +133,6 @@ static int log_read(struct verifier *c, const struct backup_plan *p)
     backup_chain_init(&chain, &p->base, c->base_index);
     for (size_t i = 0; err == 0 && i < p->part_count; i++) {
         err = segment_read(c, p, &p->parts[i].name, &chain, header);
-        if (err == 0 && header->quorum_hash.revision >= p->base.revision &&
-            header->quorum_hash.revision <= p->revision) {
-            c->out->quorum_hash = header->quorum_hash;
-        }
         if (err == 0 && header->mark_count > 0) {
             users_track(c, header, &chain.entries[i]);
         }

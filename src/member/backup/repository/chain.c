@@ -33,7 +33,6 @@ struct backup_chain_entry backup_chain_entry_of(const struct backup_segment *nam
         e.is_valid =
             !e.has_previous || (backup_segment_parse(seal->previous.name, &timeline, &e.previous) &&
                                 e.previous.to == name->from);
-        e.is_chained = seal->is_chained;
         e.previous_hash = seal->previous.hash;
         e.previous_index = seal->previous.raft_index;
         e.hash = seal->hash;
@@ -72,7 +71,7 @@ struct backup_chain_entry *backup_chain_find(const struct backup_chain *c,
 
 /* ---- following the links ---- */
 
-enum status { UNVISITED, VISITING, BROKEN, CHAINED, UNCHAINED };
+enum status { UNVISITED, VISITING, BROKEN, CHAINED };
 
 struct walk {
     struct backup_chain *chain;
@@ -85,18 +84,6 @@ static bool is_in_base(const struct backup_chain *c, int64_t to, uint64_t raft_i
 {
     return to < c->base.revision ||
            (to == c->base.revision && (c->base_index == 0 || raft_index <= c->base_index));
-}
-
-/* An unchained segment follows any earlier valid segment that reaches its first revision. */
-static const struct backup_chain_entry *unchained_previous(const struct backup_chain *c,
-                                                           const struct backup_chain_entry *e)
-{
-    for (const struct backup_chain_entry *p = e; p > c->entries && p[-1].name.to >= e->name.from;) {
-        if ((--p)->is_valid) {
-            return p;
-        }
-    }
-    return NULL;
 }
 
 /* Returns the predecessor to visit next, or NULL with *out_status set if the walk ends here. */
@@ -113,7 +100,7 @@ step(const struct backup_chain *c, const struct backup_chain_entry *e, enum stat
         return NULL;
     }
     if (!e->has_previous) {
-        return unchained_previous(c, e);
+        return NULL;
     }
     const struct backup_chain_entry *p = backup_chain_find(c, &e->previous);
     return p != NULL && p->hash == e->previous_hash ? p : NULL;
@@ -134,11 +121,9 @@ static enum status status_of(struct walk *w, const struct backup_chain_entry *e)
         status = w->status[e - first] == VISITING ? BROKEN : w->status[e - first]; /* a cycle */
     }
     ensure(length <= w->chain->count);
-    ensure(status == BROKEN || status == CHAINED || status == UNCHAINED);
+    ensure(status == BROKEN || status == CHAINED);
     while (length > 0) {
-        size_t i = w->path[--length];
-        status = status == CHAINED && !first[i].is_chained ? UNCHAINED : status;
-        w->status[i] = (uint8_t)status;
+        w->status[w->path[--length]] = (uint8_t)status;
     }
     return status;
 }
@@ -167,7 +152,7 @@ static bool is_newer(const struct backup_chain_entry *a, const struct backup_cha
     if (a->has_successor != b->has_successor) {
         return b->has_successor;
     }
-    if (a->is_chained && b->is_chained && a->raft_index != b->raft_index) {
+    if (a->raft_index != b->raft_index) {
         return a->raft_index > b->raft_index;
     }
     return a->name.time_s >= b->name.time_s;
@@ -194,7 +179,7 @@ static bool is_after(const struct backup_chain *c, const struct backup_chain_ent
     if (e->name.to != point->revision) {
         return e->name.to > point->revision;
     }
-    if (!e->is_valid || !e->is_chained) {
+    if (!e->is_valid) {
         return e->name.time_s > point->time_s;
     }
     return e->raft_index > c->base_index && (tip == NULL || e->raft_index > tip->raft_index);
@@ -246,10 +231,9 @@ int backup_chain_verify(struct backup_chain *c, const struct backup_plan *p,
     struct walk w = {c, mem_zalloc(c->count + 1), mem_alloc_array(c->count + 1, sizeof(size_t))};
     successors_mark(c);
     const struct backup_chain_entry *tip = tip_find(&w);
-    *out = (struct backup_chain_point){c->base.revision, c->base.time_s, true};
+    *out = (struct backup_chain_point){c->base.revision, c->base.time_s};
     if (tip != NULL && (tip->name.to > out->revision || tip->name.time_s > out->time_s)) {
-        *out = (struct backup_chain_point){tip->name.to, tip->name.time_s,
-                                           status_of(&w, tip) == CHAINED};
+        *out = (struct backup_chain_point){tip->name.to, tip->name.time_s};
     }
     ensure(out->revision <= c->revision);
     const struct backup_chain_entry *obstacle = obstacle_find(&w, p, tip, out);

@@ -25,7 +25,6 @@
 struct backup_chain_entry {
     struct backup_segment name;
     bool is_valid;
-    bool is_chained;
     bool has_previous;
     bool has_successor; /* set by backup_chain_verify */
     struct backup_segment previous;
@@ -62,7 +61,6 @@ struct backup_chain_entry *backup_chain_find(const struct backup_chain *c,
 struct backup_chain_point {
     int64_t revision;
     int64_t time_s;
-    bool is_chained; /* false: it needs an object without a seal */
 };
 
 /* Checks that `p`, whose segments have all been added, can be restored exactly. On ERR_NOT_FOUND,

@@ -308,21 +308,6 @@ int backup_header_read(struct slice object, struct backup_header *out, struct sl
     return err;
 }
 
-bool backup_header_matches_name(const struct backup_header *h, const char *name)
-{
-    struct backup_timeline timeline;
-    struct backup_segment segment;
-    struct backup_base base;
-    if (backup_segment_parse(name, &timeline, &segment)) {
-        return h->cluster_id == timeline.cluster_id && h->kind == BACKUP_KIND_LOG &&
-               h->from == segment.from && h->to == segment.to && h->mark_count > 0 &&
-               h->marks[h->mark_count - 1].time_s == segment.time_s;
-    }
-    return backup_base_parse(name, &timeline, &base) && h->cluster_id == timeline.cluster_id &&
-           h->kind == BACKUP_KIND_BASE && h->to == base.revision && h->piece == base.piece &&
-           h->piece_count == base.piece_count && h->raw_bytes <= BACKUP_PIECE_BYTES;
-}
-
 static int unpack_with(ZSTD_DCtx *z, uint8_t *buffer, const struct backup_header *header,
                        struct slice content, int (*callback)(void *arg, struct slice bytes),
                        void *arg)

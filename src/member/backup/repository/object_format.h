@@ -8,8 +8,7 @@
  * whose header requires a newer format.
  *
  * An object is either a *piece* of a base backup or a *segment* of the change log. The *seal* in
- * its header holds its checksum and the link to the previous object (backup/repository/seal.h). An
- * *unchained* object has no seal, because version 0.2.0 wrote it.
+ * its header holds its checksum and the link to the previous object (backup/repository/seal.h).
  *
  * An object has at most LIMIT_OBJECT_BYTES. Input is untrusted: decompression produces at most
  * raw_bytes and uses a window of at most 8 MiB.
@@ -37,8 +36,7 @@ enum {
 
 enum backup_kind { BACKUP_KIND_BASE = 1, BACKUP_KIND_LOG = 2 };
 
-/* The cluster's revision at a time, by the repository's clock.  In an unchained object it is only a
- * lower bound. */
+/* The cluster's revision at a time, by the repository's clock. */
 struct backup_mark {
     int64_t time_s;
     int64_t revision;
@@ -62,7 +60,7 @@ struct backup_header {
     uint32_t piece;     /* piece number, starting at 1 */
     uint32_t piece_count;
     bool has_state; /* segment: holds all users, roles and members */
-    /* Piece: at `to`. Segment of version 0.2.0: at a revision up to `to`. Revision 0: none. */
+    /* Piece: at `to`. Revision 0: none. */
     struct backup_quorum_hash quorum_hash;
     uint64_t auth_version; /* segment: at the time of the upload */
     uint64_t interval_s;   /* segment: the upload interval, rounded up */
@@ -95,9 +93,6 @@ size_t backup_header_insert_seal(struct rcbuf **object, struct slice seal);
  * `object`. */
 MUST_USE int backup_header_read(struct slice object, struct backup_header *out,
                                 struct slice *content);
-/* Returns true if the header agrees with all fields that the object's `name` repeats. Used for
- * objects without a seal. */
-bool backup_header_matches_name(const struct backup_header *header, const char *name);
 /* Decompresses `content` and passes it to `callback` in chunks. Returns a callback's nonzero
  * result, ERR_CORRUPT, or 0 if the content is complete and has the declared size. */
 MUST_USE int backup_unpack(const struct backup_header *header, struct slice content,

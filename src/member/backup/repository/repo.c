@@ -44,7 +44,7 @@ static void verify_run(struct env_job *job)
 
 static void result_set(struct backup_read *r, struct backup_read_job *j)
 {
-    if (j->err == 0 && j->seal.is_chained && j->seal.timeline_id != r->timeline_id) {
+    if (j->err == 0 && j->seal.timeline_id != r->timeline_id) {
         buf_append_cstr(&j->error, "it belongs to another timeline");
         j->err = ERR_CORRUPT;
     }

@@ -31,7 +31,7 @@ void backup_repo_drain(struct backup_repo *repo, void (*on_drained)(void *arg), 
 struct backup_read {
     /* In. */
     struct backup_repo *repo;
-    uint64_t timeline_id; /* that a chained object must have */
+    uint64_t timeline_id; /* that every object must have */
     void (*on_done)(struct backup_read *r);
     void *arg;
     /* Out.  call.err is 0, ERR_NOT_FOUND, ERR_CORRUPT (the object is rejected), or an error of the

@@ -179,7 +179,7 @@ static int reject(struct buf *error, int err, const char *reason)
     return err;
 }
 
-/* `tag` is empty for an object without a seal. */
+/* `tag` is empty for a JSON object without a seal. */
 static int tag_authenticate(const struct backup_trust *t, struct slice tag, struct buf *error)
 {
     bool has_hmac = tag.len == TAG_BYTES_MAX;
@@ -243,7 +243,6 @@ static bool seal_decode(struct slice in, struct backup_seal *out, struct slice *
         .digest = {(int64_t)numbers[F_DIGEST_FROM], numbers[F_DIGEST]},
         .bytes_before = numbers[F_BYTES_BEFORE],
         .recipients_id = numbers[F_RECIPIENTS],
-        .is_chained = true,
     };
     if (previous.len > 0) {
         memcpy(out->previous.name, previous.data, previous.len);
@@ -267,7 +266,6 @@ void backup_seal_attach(const struct backup_trust *trust, const char *name,
     size_t tag_len = tag_bytes(trust);
     ensure(seal->timeline_id != 0);
     seal_encode(name, seal, tag_len, &encoded);
-    seal->is_chained = true;
     seal->is_encrypted = cms_is_encrypted(rcbuf_slice(*object));
     size_t end = seal->is_encrypted ? cms_seal_insert(object, buf_slice(&encoded))
                                     : backup_header_insert_seal(object, buf_slice(&encoded));
@@ -290,6 +288,11 @@ static int sealed_verify(const char *name, struct slice all, struct slice encode
 {
     uint8_t checksum[SHA256_BYTES];
     struct slice sealed_name;
+    if (encoded.len == 0) {
+        return reject(error, ERR_CORRUPT,
+                      "it has no seal, so it is corrupt or was written by Cairn 0.2.0. Read a "
+                      "backup of 0.2.0 with `cairnutl backup get` of version 0.3.0");
+    }
     if (!seal_decode(encoded, out, &sealed_name, out_tag)) {
         return reject(error, ERR_CORRUPT, "it is corrupt: its header is malformed");
     }
@@ -304,30 +307,6 @@ static int sealed_verify(const char *name, struct slice all, struct slice encode
     return 0;
 }
 
-static int discard(void *arg, struct slice bytes)
-{
-    (void)arg;
-    (void)bytes;
-    return 0;
-}
-
-/* A plaintext object of version 0.2.0 can be checked only by its header and zstd's checksum. */
-static int unchained_verify(const char *name, const struct backup_header *header,
-                            struct slice content, struct buf *error)
-{
-    if (header->format >= BACKUP_FORMAT_SEALED) {
-        return reject(error, ERR_CORRUPT, "it is corrupt: its header has no checksum");
-    }
-    if (!backup_header_matches_name(header, name)) {
-        return reject(error, ERR_CORRUPT,
-                      "it was renamed or copied: its header contradicts its name");
-    }
-    if (backup_unpack(header, content, discard, NULL) != 0) {
-        return reject(error, ERR_CORRUPT, "it is corrupt: it cannot be decompressed");
-    }
-    return 0;
-}
-
 static int plaintext_verify(const char *name, struct slice object, struct backup_seal *out,
                             struct slice *out_tag, struct buf *error)
 {
@@ -338,11 +317,8 @@ static int plaintext_verify(const char *name, struct slice object, struct backup
         (void)reject(error, err, "it was written by a newer release of Cairn; use that release");
     } else if (err != 0) {
         err = reject(error, ERR_CORRUPT, "it is corrupt: it has no valid header");
-    } else if (header->seal.len > 0) {
-        err = sealed_verify(name, object, header->seal, out, out_tag, error);
     } else {
-        err = unchained_verify(name, header, content, error);
-        out->raft_index = header->index;
+        err = sealed_verify(name, object, header->seal, out, out_tag, error);
     }
     mem_free(header);
     return err;
@@ -356,7 +332,7 @@ static int encrypted_verify(const char *name, struct slice object, struct backup
         return reject(error, ERR_CORRUPT, "it is corrupt: checksum mismatch");
     }
     object.len -= CMS_CHECKSUM_BYTES;
-    return encoded.len == 0 ? 0 : sealed_verify(name, object, encoded, out, out_tag, error);
+    return sealed_verify(name, object, encoded, out, out_tag, error);
 }
 
 int backup_seal_verify(const struct backup_trust *trust, const char *name, struct slice object,

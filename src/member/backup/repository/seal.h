@@ -8,8 +8,6 @@
  * checksum. The seal is never encrypted, so members verify encrypted objects without the decryption
  * key.
  *
- * Version 0.2.0 ignores the seal and writes none. Its objects are "unchained".
- *
  * Thread: any.
  * See docs/reference/backup-format.md; test/unit/backup/seal_test.c, test/fuzz/backup_seal_fuzz.c.
  */
@@ -50,7 +48,6 @@ struct backup_seal {
     uint64_t bytes_before;       /* pieces only: stored size of all earlier pieces */
     uint64_t recipients_id;      /* cms_recipients_id */
     /* Results of backup_seal_attach and backup_seal_verify. */
-    bool is_chained; /* false: written by 0.2.0; only raft_index may be set */
     bool is_encrypted;
     uint64_t hash; /* the value for the next object's link */
 };
@@ -66,7 +63,7 @@ void backup_seal_attach(const struct backup_trust *trust, const char *name,
  * appended to `error`, which may be NULL.
  *
  * Errors:
- * - ERR_CORRUPT: corrupt, renamed, not authentic, or plaintext where encryption is required.
+ * - ERR_CORRUPT: corrupt, unsealed, renamed, not authentic, or plaintext where encryption is required.
  * - ERR_ACCESS: it has an HMAC, and `trust` has neither a key nor allows_unauthenticated.
  * - ERR_VERSION: written in a newer format. */
 MUST_USE int backup_seal_verify(const struct backup_trust *trust, const char *name,

@@ -10,7 +10,6 @@ enum {
     /* segments read on each side, because two uploaders interleave their names */
     NEIGHBORS = 3,
     DISPUTE_SLACK_S = 8,   /* the segment that holds the requested time ends after it */
-    UNCHAINED_IDLE_S = 20, /* version 0.2.0 wrote a segment every 12 s when idle */
 };
 
 /* ---- recording ---- */
@@ -108,8 +107,7 @@ static bool is_close(const struct backup_mark *before, int64_t time_s)
 /* Returns true if nothing changed between two marks, however far apart they are. */
 static bool is_unchanged(const struct backup_mark *a, const struct backup_mark *b)
 {
-    return a->revision == b->revision &&
-           (a->auth_version == b->auth_version || a->auth_version == 0 || b->auth_version == 0);
+    return a->revision == b->revision && a->auth_version == b->auth_version;
 }
 
 static void bracket_add(struct backup_time_search *s, const struct backup_located_mark *m,
@@ -126,10 +124,10 @@ static void bracket_add(struct backup_time_search *s, const struct backup_locate
 }
 
 void backup_time_search_add(struct backup_time_search *s, const struct backup_segment *object,
-                            const struct backup_header *header, bool is_chained)
+                            const struct backup_header *header)
 {
     for (size_t i = 0; i < header->mark_count && header->marks[i].revision <= object->to; i++) {
-        const struct backup_located_mark m = {header->marks[i], *object, is_chained, true};
+        const struct backup_located_mark m = {header->marks[i], *object, true};
         const struct backup_mark *next = i + 1 < header->mark_count ? &header->marks[i + 1] : NULL;
         const struct backup_mark *before = &s->before.mark;
         if (m.mark.revision == 0) {
@@ -137,7 +135,7 @@ void backup_time_search_add(struct backup_time_search *s, const struct backup_se
         }
         if (m.mark.time_s > s->time_s) {
             s->after = !s->after.is_set || m.mark.time_s < s->after.mark.time_s ? m : s->after;
-            if (is_chained && m.mark.time_s > s->time_s + BACKUP_TIME_PRECISION_S &&
+            if (m.mark.time_s > s->time_s + BACKUP_TIME_PRECISION_S &&
                 (s->lowest_later == 0 || m.mark.revision < s->lowest_later)) {
                 s->lowest_later = m.mark.revision;
             }
@@ -147,7 +145,7 @@ void backup_time_search_add(struct backup_time_search *s, const struct backup_se
             (m.mark.time_s == before->time_s && m.mark.revision > before->revision)) {
             s->before = m;
         }
-        if (is_chained && next != NULL && next->time_s > s->time_s &&
+        if (next != NULL && next->time_s > s->time_s &&
             (is_close(&m.mark, s->time_s) || is_unchanged(&m.mark, next))) {
             bracket_add(s, &m, next->revision);
         }
@@ -217,8 +215,8 @@ static bool is_outvoted(const struct backup_time_search *s, const struct backup_
     return later < 2 * earlier + 1;
 }
 
-/* Decides without a bracket. The neighbors then come from different segments, because of a restart,
- * the end of the log, or version 0.2.0. */
+/* Decides without a bracket. The neighbors then come from different segments, because of a restart or
+ * the end of the log. */
 static bool neighbors_are_usable(const struct backup_time_search *s, const struct backup_list *l)
 {
     const struct backup_mark *before = &s->before.mark;
@@ -232,9 +230,7 @@ static bool neighbors_are_usable(const struct backup_time_search *s, const struc
     if (is_close(before, s->time_s)) {
         return s->after.is_set || s->before.object.time_s >= s->time_s;
     }
-    /* Version 0.2.0 did not confirm its marks, and kept a wrong time until the clock caught up. */
     return s->after.is_set && is_unchanged(before, after) &&
-           (s->after.is_chained || after->time_s - before->time_s <= UNCHAINED_IDLE_S) &&
            !is_overtaken(l, before->revision, after->time_s);
 }
 

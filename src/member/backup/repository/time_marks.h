@@ -65,7 +65,6 @@ uint64_t backup_marks_fill(const struct backup_mark_history *h, uint64_t sent_ms
 struct backup_located_mark {
     struct backup_mark mark;
     struct backup_segment object;
-    bool is_chained; /* false: the object has no seal, because version 0.2.0 wrote it */
     bool is_set;
 };
 
@@ -77,7 +76,7 @@ struct backup_time_search {
     struct backup_located_mark after;   /* the earliest mark after it */
     struct backup_located_mark bracket; /* the first mark of the bracket */
     int64_t bracket_end;                /* the revision of its second mark */
-    /* the lowest revision of any chained mark after time_s + BACKUP_TIME_PRECISION_S; 0: none */
+    /* the lowest revision of any mark after time_s + BACKUP_TIME_PRECISION_S; 0: none */
     int64_t lowest_later;
     int64_t conflict; /* another bracket has this revision: a clock was wrong; 0: none */
 };
@@ -86,7 +85,7 @@ struct backup_time_search {
 bool backup_time_is_near(const struct backup_list *l, size_t i, int64_t time_s);
 /* Adds the marks of a verified object.  The search begins zeroed, with time_s set. */
 void backup_time_search_add(struct backup_time_search *s, const struct backup_segment *object,
-                            const struct backup_header *header, bool is_chained);
+                            const struct backup_header *header);
 /* Returns the mark that gives the revision at time_s.  `l` lists the whole timeline.
  * ERR_NOT_FOUND: the marks do not determine it; `error` shows the neighbors. */
 MUST_USE int backup_time_search_finish(const struct backup_time_search *s,

@@ -66,7 +66,7 @@ struct backup_origin {
 
 /* The result of verifying the checksum and HMAC of a small JSON object. */
 struct backup_json_seal {
-    bool is_sealed; /* false: written by 0.2.0 */
+    bool is_sealed; /* false: the origin of a timeline that 0.2.0 began */
     bool is_intact; /* not sealed, or name and checksum match */
     bool has_hmac;
     bool is_accepted; /* intact, and authentic if the backup_trust requires that */

@@ -102,7 +102,7 @@ struct backup_agent_status {
 /* Fills `out` with the backup findings of the whole cluster, as this member knows them. */
 bool backup_agent_evaluate(const struct backup_agent *b, struct backup_agent_status *out);
 /* Appends the response body of /cairn/backup, or the text of a 404 response if it returns false.
- * `request` is the request body: empty if the peer runs Cairn 0.2.0, otherwise one byte of enum
+ * `request` is the request body: one byte of enum
  * backup_request bits. */
 bool backup_agent_peer_report(struct backup_agent *b, struct slice request, struct buf *out);
 /* Appends the response of cairnpb.Backup/Status.  All members act on the `requests` bits. */

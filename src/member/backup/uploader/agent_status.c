@@ -145,12 +145,8 @@ bool backup_agent_peer_report(struct backup_agent *b, struct slice request, stru
         return false;
     }
     own_report(b, &r);
-    if (request.len == 0) { /* 0.2.0 rejects anything longer than the election state */
-        backup_member_state_encode(&r.state, out);
-    } else {
-        backup_report_encode(&r, out);
-        handle_requests(b, request.data[0]);
-    }
+    backup_report_encode(&r, out);
+    handle_requests(b, request.len > 0 ? request.data[0] : 0);
     return true;
 }
 

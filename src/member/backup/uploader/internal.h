@@ -243,7 +243,6 @@ struct backup_uploader {
     uint64_t base_backoff_ms;  /* last delay after the repository was full */
     enum uploader_vote vote;   /* for the new timeline, or the base backup in progress */
     unsigned lost_votes;       /* consecutive */
-    bool has_unconfirmed_base; /* version 0.2.0 uploaded the newest one, without a vote */
     char *copy_path;
     bool must_copy; /* the last base backup timed out, so copy the database first */
     struct env_job cleanup_job;

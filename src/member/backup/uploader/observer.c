@@ -172,9 +172,8 @@ static void on_head(struct backup_read *r)
     }
     /* With two uploaders or a wrong clock, the last name of a revision may not be the newest. */
     bool is_older = segment.to == o->revision && r->seal.raft_index < o->raft_index &&
-                    o->raft_index != UINT64_MAX && (!o->is_full || is_listed(o, &o->head));
-    o->raft_index = !r->seal.is_chained ? UINT64_MAX
-                    : is_older          ? o->raft_index
+                    (!o->is_full || is_listed(o, &o->head));
+    o->raft_index = is_older          ? o->raft_index
                                         : r->seal.raft_index;
     o->rejected = (struct backup_segment){0};
     o->head = segment;

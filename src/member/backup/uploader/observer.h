@@ -46,7 +46,7 @@ struct backup_observer {
     struct backup_segment head;     /* the newest verified segment; `to` 0: none */
     struct backup_segment rejected; /* an invalid one; `to` 0: none */
     int64_t time_s;
-    uint64_t raft_index; /* UINT64_MAX: not recorded, because version 0.2.0 wrote the head */
+    uint64_t raft_index;
     struct env_timer timer;
     struct backup_lister lister;
     struct backup_read read;

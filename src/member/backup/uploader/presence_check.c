@@ -91,7 +91,7 @@ static bool has_new_branch(const struct backup_presence_check *a)
     size_t new_leaves = 0;
     for (size_t i = 0; i < c->count; i++) {
         const struct backup_chain_entry *e = &c->entries[i];
-        if (e->is_valid && e->is_chained && !e->has_successor && e->name.to > c->base.revision) {
+        if (e->is_valid && !e->has_successor && e->name.to > c->base.revision) {
             const struct backup_chain_entry *old = backup_chain_find(&a->verified, &e->name);
             leaves++;
             new_leaves += old == NULL ? 1 : 0;

@@ -13,7 +13,6 @@ enum {
     BASE_OLD_S = 2 * DAY_S,
     VERIFICATION_OLD_S = 3 * DAY_S,
     STOPPED_MS = 288000,  /* in addition to the limit of `log-late`: five minutes by default */
-    OLD_LATE_MS = 60000,  /* version 0.2.0 reports the age of its last heartbeat as the lag */
     REPORT_AGE_MS = 2500, /* members poll each other's reports every 2 s */
 };
 
@@ -139,7 +138,7 @@ static void evaluate_lag(struct backup_status *s, bool is_final)
     if (backup_report_has(r, BACKUP_PROBLEM_NOT_FOLLOWING)) {
         return; /* that is the cause of any lag */
     }
-    uint64_t late_ms = r->interval_ms != 0 ? BACKUP_LATE_INTERVALS * r->interval_ms : OLD_LATE_MS;
+    uint64_t late_ms = BACKUP_LATE_INTERVALS * r->interval_ms;
     late_ms += is_final || r == s->reports ? 0 : REPORT_AGE_MS;
     if (r->observed.lag_ms > late_ms + STOPPED_MS) {
         finding_add(s, BACKUP_PROBLEM_LOG_STOPPED, r);

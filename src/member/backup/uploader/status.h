@@ -80,7 +80,7 @@ struct backup_member_state {
     uint32_t pieces_total;
     uint64_t timeline_id;      /* of the timeline that this cluster wrote last; 0: unknown */
     uint64_t auth_key_id;      /* backup_trust_key_id */
-    uint64_t recipients_id;    /* cms_recipients_id; 0 from version 0.2.0 */
+    uint64_t recipients_id;    /* cms_recipients_id */
     int64_t timeline_revision; /* that timeline was written up to here; 0: unknown */
 };
 
@@ -103,7 +103,7 @@ struct backup_report {
     struct slice name;      /* of the member */
     struct slice url;       /* of its repository */
     struct slice location;  /* the same with its parameters, for objstore_open; empty: unknown */
-    uint64_t interval_ms;   /* --backup-interval; 0: unknown (0.2.0, or no report was received) */
+    uint64_t interval_ms;   /* --backup-interval; 0: no report was received */
     uint64_t access_age_ms; /* since its last completed access check began; UINT64_MAX: none yet */
     int64_t base_s;         /* uploader: time of the newest base backup; 0: unknown */
     int64_t oldest_s;       /* uploader: time of the oldest recovery point; 0: unknown */
@@ -121,11 +121,9 @@ static inline bool backup_report_has(const struct backup_report *r, enum backup_
     return (r->problems >> id & 1) != 0;
 }
 
-/* Appends the state as a cairnpb.BackupMemberState, which is all that 0.2.0 accepts from a peer. */
-void backup_member_state_encode(const struct backup_member_state *w, struct buf *out);
 /* Appends the report as a cairnpb.BackupReport. */
 void backup_report_encode(const struct backup_report *r, struct buf *out);
-/* Decodes a report, or the plain election state of 0.2.0.  *out borrows from `in`.
+/* Decodes a report.  *out borrows from `in`.
  * Returns 0 or ERR_MALFORMED. */
 MUST_USE int backup_report_decode(struct slice in, struct backup_report *out);
 
@@ -164,7 +162,7 @@ void backup_finding_text(const struct backup_finding *f, struct buf *out);
 
 /* Appends cairnpb.BackupStatusResponse, without the cluster's revision. */
 void backup_status_encode(const struct backup_status *s, struct buf *out);
-/* Decodes up to `max` reports (at least one) from that message, also from the 0.2.0 form.  They
+/* Decodes up to `max` reports (at least one) from that message.  They
  * borrow from `in`.  *out_revision is the cluster's revision, or 0. Returns ERR_MALFORMED if the
  * message is invalid or has more than `max` reports. */
 MUST_USE int backup_status_decode(struct slice in, struct backup_report *out, size_t max,

@@ -86,12 +86,6 @@ static int state_from_pb(const Cairnpb__BackupMemberState *m, struct backup_memb
     return 0;
 }
 
-void backup_member_state_encode(const struct backup_member_state *w, struct buf *out)
-{
-    const Cairnpb__BackupMemberState m = state_to_pb(w);
-    wire_pb_append(out, &m.base);
-}
-
 /* ---- reports ---- */
 
 void backup_report_encode(const struct backup_report *r, struct buf *out)
@@ -164,31 +158,6 @@ static int report_from_pb(const Cairnpb__BackupReport *m, struct backup_report *
     return state_from_pb(m->state, &out->state);
 }
 
-/* Version 0.2.0 observes nothing, so the uploader's own report stands in for an observation. */
-static struct backup_observation old_observation(const struct backup_member_state *w)
-{
-    return (struct backup_observation){w->timeline, w->revision, w->point_s, w->lag_ms,
-                                       w->has_point};
-}
-
-/* Version 0.2.0 sends only its state, which has one flag for all failures and no reason. */
-static int old_report_decode(struct slice in, struct arena *a, struct backup_report *out)
-{
-    Cairnpb__BackupMemberState m;
-    const struct backup_member_state *w = &out->state;
-    int err = wire_pb_unpack(&cairnpb__backup_member_state__descriptor, in, a, &m.base);
-    err = err != 0 ? err : state_from_pb(&m, &out->state);
-    if (w->is_uploading) {
-        out->observed = old_observation(w);
-    }
-    if (w->is_failing) {
-        backup_report_add(out,
-                          w->is_uploading ? BACKUP_PROBLEM_LOG_FAILING : BACKUP_PROBLEM_NO_ACCESS,
-                          SLICE_NULL);
-    }
-    return err;
-}
-
 int backup_report_decode(struct slice in, struct backup_report *out)
 {
     Cairnpb__BackupReport m;
@@ -199,7 +168,7 @@ int backup_report_decode(struct slice in, struct backup_report *out)
                   ? ERR_TOO_LARGE
                   : wire_pb_unpack_borrowed(&cairnpb__backup_report__descriptor, in, &a, &m.base);
     if (err == 0) {
-        err = m.state != NULL ? report_from_pb(&m, &r) : old_report_decode(in, &a, &r);
+        err = m.state != NULL ? report_from_pb(&m, &r) : ERR_MALFORMED;
     }
     arena_deinit(&a);
     if (err != 0) {
@@ -266,50 +235,22 @@ void backup_status_encode(const struct backup_status *s, struct buf *out)
     arena_deinit(&a);
 }
 
-/* A 0.2.0 member sends only a summary of the uploader's state. */
-static int old_status_decode(const Cairnpb__BackupStatusFields *m, struct backup_report *out)
-{
-    if (!is_revision(m->revision) || !is_time(m->point_s) || !is_time(m->verified_s) ||
-        m->verified_result > BACKUP_INTACT) {
-        return ERR_MALFORMED;
-    }
-    *out = (struct backup_report){
-        .state = {.member_id = 1,
-                  .is_uploading = m->uploader.len > 0,
-                  .timeline = (uint32_t)m->timeline,
-                  .revision = m->revision,
-                  .point_s = m->point_s,
-                  .lag_ms = m->lag_ms,
-                  .has_point = !m->is_failing,
-                  .verification = {m->verified_revision, m->verified_s,
-                                   (enum backup_verify_outcome)m->verified_result},
-                  .pieces = (uint32_t)m->pieces,
-                  .pieces_total = (uint32_t)m->pieces_of},
-        .name = wire_pb_slice(m->uploader),
-        .url = wire_pb_slice(m->repository),
-    };
-    out->observed = old_observation(&out->state);
-    return 0;
-}
-
 int backup_status_decode(struct slice in, struct backup_report *out, size_t max, size_t *out_count,
                          int64_t *out_revision)
 {
-    Cairnpb__BackupStatusFields m;
+    Cairnpb__BackupStatusResponse m;
     struct arena a;
     ensure(max > 0);
     arena_init(&a, 0);
-    int err = wire_pb_unpack_borrowed(&cairnpb__backup_status_fields__descriptor, in, &a, &m.base);
-    if (err != 0 || m.n_reports > max) {
+    int err = wire_pb_unpack_borrowed(&cairnpb__backup_status_response__descriptor, in, &a, &m.base);
+    if (err != 0 || m.n_reports == 0 || m.n_reports > max) {
         err = ERR_MALFORMED;
-    } else if (m.n_reports == 0) {
-        err = old_status_decode(&m, &out[0]);
     }
     for (size_t i = 0; err == 0 && i < m.n_reports; i++) {
         err = backup_report_decode(wire_pb_slice(m.reports[i]), &out[i]);
     }
     if (err == 0) {
-        *out_count = m.n_reports == 0 ? 1 : m.n_reports;
+        *out_count = m.n_reports;
         *out_revision = m.cluster_revision;
     }
     arena_deinit(&a);

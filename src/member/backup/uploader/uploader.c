@@ -76,7 +76,6 @@ static void state_reset(struct backup_uploader *s)
     s->lost_votes = 0;
     s->vote_ms = 0;
     s->vote = UPLOADER_VOTE_DUE;
-    s->has_unconfirmed_base = false;
     s->abandoned.piece = 0; /* retention deletes them after a day (backup/repository/retention.h) */
     s->is_full = false;
     s->next_base_ms = s->base_backoff_ms = 0;

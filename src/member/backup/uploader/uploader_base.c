@@ -38,7 +38,7 @@ bool uploader_base_is_due(const struct backup_uploader *s)
     uint64_t bytes = (uint64_t)s->base_bytes > UPLOADER_LOG_BYTES ? (uint64_t)s->base_bytes
                                                                   : (uint64_t)UPLOADER_LOG_BYTES;
     bool is_wanted =
-        !s->has_log || !s->has_base || s->has_unconfirmed_base || base_may_be_corrupt(s) ||
+        !s->has_log || !s->has_base || base_may_be_corrupt(s) ||
         s->log_segments >= UPLOADER_LOG_OBJECTS || s->log_bytes >= bytes ||
         uploader_repo_time_s(s) - s->base_s >=
             (s->options.base_max_age_s != 0 ? s->options.base_max_age_s : UPLOADER_BASE_AGE_S);
@@ -186,7 +186,6 @@ static void base_complete(struct backup_uploader *s)
     s->base_s = i->writer.name.time_s;
     s->base_rev = i->writer.name.revision;
     s->base_corruption_count = i->corruption_count;
-    s->has_unconfirmed_base = false;
     s->base_bytes = i->bytes;
     s->stats.bases++;
     s->base_backoff_ms = 0;

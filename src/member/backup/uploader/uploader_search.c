@@ -464,7 +464,7 @@ static void on_anchor(struct backup_read *r)
     bool is_valid;
     if (read_finish(s, r, &is_valid)) {
         f->has_anchor =
-            is_valid && r->seal.is_chained && r->seal.digest.from == f->head.digest.from;
+            is_valid && r->seal.digest.from == f->head.digest.from;
         f->anchor_digest = r->seal.digest.value;
         read_await(s);
     }
@@ -485,11 +485,11 @@ static void anchor_read(struct backup_uploader *s)
     while (at < f->head_at && segments[at].to < lowest) {
         at++;
     }
-    if (f->head.is_chained && f->head.digest.from >= lowest) {
+    if (f->head.digest.from >= lowest) {
         f->has_anchor = true;
         f->anchor_revision = f->head.digest.from;
         f->anchor_digest = 0;
-    } else if (f->head.is_chained && segments[at].to < head) {
+    } else if (segments[at].to < head) {
         f->anchor_revision = segments[at].to;
         segment_read_start(s, at, on_anchor);
         return;
@@ -523,7 +523,6 @@ static void base_adopt(struct backup_uploader *s)
         }
     }
     buf_deinit(&error);
-    s->has_unconfirmed_base = !l->base_seal.is_chained;
     s->gapless_from = s->has_base ? base->name.revision : s->rev;
     s->base_s = base == NULL ? 0 : base->name.time_s;
     s->base_rev = base == NULL ? 0 : base->name.revision;
@@ -543,7 +542,7 @@ static void head_adopt(struct backup_uploader *s)
     s->point_s = head->time_s;
     s->head = (struct backup_link){.hash = f->head.hash, .raft_index = f->head.raft_index};
     backup_segment_name(&s->timeline, head, s->head.name);
-    s->digest = f->head.is_chained ? f->head.digest : (struct backup_digest){.from = head->to};
+    s->digest = f->head.digest;
     /* The head's last mark is up to a second older than its name. */
     s->marks_sent_ms =
         age_ms + UPLOADER_MARK_SLACK_MS < now ? now - age_ms - UPLOADER_MARK_SLACK_MS : 0;
@@ -628,20 +627,6 @@ static const char *unproven_reason(const struct backup_uploader *s)
     return "its end cannot be compared with this cluster, because of a compaction or lost objects";
 }
 
-/* After an upgrade no member knows a timeline yet, and a compaction may have removed the records to
- * compare. Version 0.2.0 would have continued the timeline. Starting a child is the safe
- * equivalent. */
-static bool is_upgraded_from(const struct backup_uploader *s)
-{
-    const struct uploader_search *f = &s->search;
-    return f->candidate->timeline.cluster_id == s->options.cluster_id && f->candidate->has_origin &&
-           !f->candidate->seal.is_sealed && !f->head.is_chained && !f->comparison.is_refuted &&
-           s->known.ids[0] == 0 && !s->known.started_empty && s->known.fingerprints.len == 0 &&
-           f->lister.list.segment_count > 0 &&
-           f->lister.list.segments[f->lister.list.segment_count - 1].to <=
-               mvcc_history_rev(s->mvcc);
-}
-
 /* Without its origin object, a timeline that this member wrote is not recognized by its ID. */
 static bool shares_history(const struct backup_uploader *s)
 {
@@ -675,7 +660,7 @@ void uploader_search_decide(struct backup_uploader *s)
         timeline_continue(s);
     } else if (is_restored_from(s, f->candidate)) {
         child_begin(s, NULL, false);
-    } else if ((is_related_now && !is_refuted) || is_upgraded_from(s)) {
+    } else if (is_related_now && !is_refuted) {
         child_begin(s, unproven_reason(s), is_own);
     } else if (is_related_now && !uploader_is_known(s, f->candidate->id) && f->remaining > 0 &&
                !has_wrong_data(s)) {
