@@ -59,7 +59,7 @@ layers = {
   'store': ['bolt', 'backend', 'schema', 'lease', 'auth', 'mvcc'],
   'member': ['usage', 'health', 'membership', 'apply', 'state_machine', 'core', 'driver', 'peer', 'service',
     'httpapi', 'backup/restore', 'backup/repository', 'backup/recovery', 'backup/uploader', 'integrity', 'autopilot',
-    'node', 'backup/auto_restore'],
+    'node', 'startup'],
   'programs': ['client', 'cli', 'audit', 'tracing', 'standby', 'config', 'certificates', 'server', 'proxy', 'utl', 'ctl', 'main'],
 }
 inc_paths = ['.', 'include']

@@ -119,6 +119,7 @@ nav:
       - reference/cairnutl.md
       - reference/metrics.md
       - reference/exit-codes.md
+      - reference/startup-decision.md
       - reference/http-endpoints.md
       - reference/c-client.md
       - reference/backup-format.md
@@ -135,6 +136,7 @@ nav:
       - internals/consensus.md
       - internals/backup.md
       - internals/integrity.md
+      - internals/startup.md
       - internals/join.md
       - internals/standby.md
       - internals/fairness.md

@@ -6,7 +6,7 @@
  * - A bit flips while the member is down. If the member starts, its state must be correct.
  *   Otherwise it must fail, at startup or later, with an error that names the file. The operator
  *   then restores the clean disk (if the member has not run since), resyncs the database from a
- *   peer (sim/db_resync.c) or replaces the member.
+ *   peer (slot_resync) or replaces the member.
  * - Both meta pages are zeroed, so the database cannot be opened.
  * - Leaf pages of a serving member are corrupted, as by lost, torn or misdirected writes. The
  *   member repairs them from its cache or from its peers. If a compaction has changed the peers'
@@ -424,17 +424,13 @@ void corruption_tick(struct run *r)
         maybe_detect(r, s);
         return;
     }
-    if (s->resync != NULL) {
-        resync_poll(r, s);
-        return;
-    }
-    if (s->member != NULL || r->requests_in_flight > 0) {
+    if (s->process != NULL || r->requests_in_flight > 0) {
         return;
     }
     if (s->clean_disk != NULL && run_chance(r, 50)) {
         restore_clean_disk(s);
     } else if (strcmp(s->corrupt_file, "db") == 0 && is_member(r, s) && run_chance(r, 70)) {
-        resync_begin(r, s);
+        slot_resync(s);
     } else if (run_chance(r, 10)) { /* retried later if it fails with "unhealthy cluster" */
         member_replace(r, s);
     }

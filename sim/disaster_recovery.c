@@ -3,7 +3,7 @@
  * Disaster recovery with ETCD_RESTORE=latest on every machine.
  *
  * Members of a healthy cluster lose their disks and boot empty, in any order. Each runs the
- * production automatic restore (sim/restore_process.h) and is restarted when it exits. This file
+ * shipped startup (sim/machine.h) and is restarted when it exits. This file
  * only injects faults and checks the results. There are three kinds of disaster:
  *
  *     SIMULTANEOUS   all disks are lost at once
@@ -29,7 +29,7 @@
 #include "base/array.h"
 #include "sim/bucket.h"
 #include "sim/disk.h"
-#include "sim/restore_process.h"
+#include "sim/run.h"
 
 enum {
     POLL_MS = 20,
@@ -54,13 +54,13 @@ enum kind { SIMULTANEOUS, STAGGERED, MISCONFIGURED, KINDS_COUNT };
 enum disk_state { DISK_OLD, DISK_EMPTY, DISK_RESTORED };
 
 struct state_machine {
+    struct disaster *disaster;
     struct run_slot *slot;
     enum disk_state disk;
-    struct restore_process *process;   /* NULL if not running */
-    struct sim_member *member;         /* of the restored cluster; NULL if not running */
-    struct auto_restore_result result; /* valid in DISK_RESTORED */
-    struct sim_disk *restored;         /* a copy of the disk before the member's first start */
-    uint64_t reboots_ms;               /* in DISK_OLD: time of a reboot; 0: never */
+    struct sim_process *process;  /* NULL if not running */
+    struct startup_result result; /* valid in DISK_RESTORED */
+    struct sim_disk *restored;    /* a copy of the disk before the member's first start */
+    uint64_t reboots_ms;          /* in DISK_OLD: time of a reboot; 0: never */
     uint64_t disk_loss_ms;
     uint64_t starts_ms;            /* start time of the next process or member */
     uint64_t partitioned_until_ms; /* 0 if not partitioned */
@@ -71,7 +71,7 @@ struct state_machine {
 
 struct restored {
     unsigned slot;
-    struct auto_restore_result result;
+    struct startup_result result;
 };
 
 struct disaster {
@@ -89,15 +89,13 @@ struct disaster {
     bool is_late;
     struct restored *history; /* every successful restore */
     size_t history_count, history_cap;
-    struct restore_process **killed; /* killed processes that have not exited yet */
-    size_t killed_count, killed_cap;
 };
 
 static unsigned members_running(const struct disaster *d)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < d->count; i++) {
-        n += d->machines[i].member != NULL ? 1 : 0;
+        n += sim_process_core(d->machines[i].process) != NULL;
     }
     return n;
 }
@@ -106,7 +104,7 @@ static unsigned members_running(const struct disaster *d)
 
 static void restore_check(struct disaster *d, const struct state_machine *m)
 {
-    const struct auto_restore_result *now = &m->result;
+    const struct startup_result *now = &m->result;
     for (unsigned i = 0; i < d->count; i++) {
         if (d->machines[i].disk == DISK_OLD) {
             run_fail(d->r, "B6: %s starts, and %s of the old cluster has its disk", m->slot->name,
@@ -117,7 +115,7 @@ static void restore_check(struct disaster *d, const struct state_machine *m)
         }
     }
     for (size_t i = 0; i < d->history_count; i++) {
-        const struct auto_restore_result *was = &d->history[i].result;
+        const struct startup_result *was = &d->history[i].result;
         bool is_same_cluster = was->cluster_id == now->cluster_id;
         if (is_same_cluster &&
             (was->revision != now->revision || was->start_revision != now->start_revision)) {
@@ -141,78 +139,81 @@ static void restore_check(struct disaster *d, const struct state_machine *m)
 
 /* ---- one machine ---- */
 
-static void restored_set(struct state_machine *m, struct sim_disk *copy)
+static uint64_t before_open(void *machine)
 {
-    if (m->restored != NULL) {
-        sim_disk_destroy(m->restored);
+    struct state_machine *m = machine;
+    struct run *r = m->disaster->r;
+    if (!m->process->result.has_data) {
+        run_fail(r, "B5: %s starts an empty cluster instead of the backup", m->slot->name);
     }
-    m->restored = copy;
+    if (!m->process->result.is_restored) {
+        return 0;
+    }
+    m->result = m->process->result;
+    m->disk = DISK_RESTORED;
+    trace(r, "%s is a member of %" PRIx64, m->slot->name, m->result.cluster_id);
+    sim_disk_destroy(m->restored);
+    m->restored = sim_disk_clone(sim_host_disk(m->slot->host));
+    restore_check(m->disaster, m);
+    return run_draw(r, 1, START_MAX_MS);
 }
 
-static void process_exited(struct disaster *d, struct state_machine *m)
+static void on_fatal(void *machine, int err, const char *text)
 {
-    struct run *r = d->r;
-    struct restore_process *p = m->process;
-    m->process = NULL;
-    m->starts_ms = run_now_ms(r) + RESTART_MS;
-    if (p->err != 0) {
-        trace(r, "%s exits: %s", m->slot->name, buf_cstr(&p->error));
-        m->was_rejected = p->err == ERR_EXISTS && members_running(d) > 0;
-    } else if (!p->result.is_restored) {
-        run_fail(r, "B5: %s starts an empty cluster instead of the backup", m->slot->name);
-    } else {
-        trace(r, "%s is a member of %" PRIx64, m->slot->name, p->result.cluster_id);
-        m->result = p->result;
-        m->disk = DISK_RESTORED;
-        m->starts_ms = run_now_ms(r) + run_draw(r, 1, START_MAX_MS);
-        restored_set(m, sim_disk_clone(sim_host_disk(m->slot->host)));
-        restore_check(d, m);
-    }
-    restore_process_destroy(p);
+    const struct run_slot *s = ((const struct state_machine *)machine)->slot;
+    run_fail(s->run, "restored member %s failed: %s: %s", s->name, err_name(err), text);
+}
+
+static void on_removed(void *machine)
+{
+    on_fatal(machine, ERR_NOT_FOUND, "it was removed");
+}
+
+/* The restored member is hidden from the run's clients and model, and cannot upload. */
+static void machine_start(struct disaster *d, struct state_machine *m)
+{
+    static const struct sim_process_events events = {
+        .before_open = before_open, .on_fatal = on_fatal, .on_removed = on_removed};
+    struct sim_process_config c = {.node = sim_node_config(slot_driver_config(m->slot)),
+                                   .restore_bucket =
+                                       m->is_unmounted ? d->empty_mount : d->r->bucket,
+                                   .restore = "latest",
+                                   .without = m->partitioned_until_ms != 0 ? d->others : "",
+                                   .events = &events,
+                                   .arg = m};
+    c.node.client_urls.items[0] = "http://0.0.0.0:12379";
+    m->process = sim_process_start(&d->r->processes, m->slot->host, &c);
+    m->is_unmounted = false;
 }
 
 static void machine_poll(struct disaster *d, struct state_machine *m)
 {
-    bool is_due = m->process == NULL && m->member == NULL && run_now_ms(d->r) >= m->starts_ms;
-    if (is_due && m->disk == DISK_RESTORED) {
-        m->member = restored_member_start(m->slot);
-    } else if (is_due && m->disk == DISK_EMPTY) {
-        m->process = restore_process_start(m->slot, m->is_unmounted ? d->empty_mount : d->r->bucket,
-                                           m->partitioned_until_ms != 0 ? d->others : "");
-        m->is_unmounted = false;
+    struct run *r = d->r;
+    if (m->process == NULL && m->disk != DISK_OLD && run_now_ms(r) >= m->starts_ms) {
+        machine_start(d, m);
     }
     if (m->process == NULL) {
         return;
     }
-    m->has_staged =
-        m->has_staged || env_exists(m->process->options.staging.disk, "d/" RESTORE_STAGING_DIR);
-    if (restore_process_poll(m->process)) {
-        process_exited(d, m);
+    m->has_staged |= env_exists(m->process->config.node.env->disk, "d/" RESTORE_STAGING_DIR);
+    if (sim_process_has_ended(m->process)) {
+        trace(r, "%s exits: %s", m->slot->name, buf_cstr(&m->process->error));
+        if (m->disk == DISK_RESTORED) {
+            on_fatal(m, m->process->err, buf_cstr(&m->process->error));
+        }
+        m->was_rejected = m->process->err == ERR_EXISTS && members_running(d) > 0;
+        m->starts_ms = run_now_ms(r) + RESTART_MS;
+        sim_process_destroy(m->process);
+        m->process = NULL;
     }
 }
 
 static void power_cut(struct disaster *d, struct state_machine *m, uint64_t off_ms)
 {
-    if (m->process != NULL) {
-        restore_process_kill(m->process, m->slot);
-        ARRAY_RESERVE(d->killed, d->killed_count, d->killed_cap, 8);
-        d->killed[d->killed_count++] = m->process;
-    } else {
-        restored_member_kill(m->member, m->slot);
-    }
+    trace(d->r, "%s loses power", m->slot->name);
+    m->slot->host = sim_machine_crash(m->slot->host, m->process, true, &d->r->prng);
     m->process = NULL;
-    m->member = NULL;
     m->starts_ms = run_now_ms(d->r) + off_ms;
-}
-
-static void killed_poll(struct disaster *d)
-{
-    for (size_t i = d->killed_count; i > 0; i--) {
-        if (restore_process_poll(d->killed[i - 1])) {
-            restore_process_destroy(d->killed[i - 1]);
-            d->killed[i - 1] = d->killed[--d->killed_count];
-        }
-    }
 }
 
 /* The machine must be off. */
@@ -274,7 +275,7 @@ static void machine_faults(struct disaster *d, struct state_machine *m)
         m->partitioned_until_ms = 0;
         power_cut(d, m, RESTART_MS);
         partition_set(d, m, false);
-    } else if (m->process != NULL && d->power_cuts < POWER_CUTS_MAX &&
+    } else if (m->process != NULL && m->disk == DISK_EMPTY && d->power_cuts < POWER_CUTS_MAX &&
                prng_chance(&r->prng, 1, POWER_CUT_ONE_IN)) {
         d->power_cuts++;
         power_cut(d, m, run_draw(r, 1, OFF_MAX_MS));
@@ -307,7 +308,7 @@ static void plan_disaster(struct disaster *d)
     trace(r, "the worst day, kind %d", (int)d->kind);
     for (unsigned i = 0; i < d->count; i++) {
         struct state_machine *m = &d->machines[i];
-        *m = (struct state_machine){.slot = &r->slots[i], .disk_loss_ms = now};
+        *m = (struct state_machine){.disaster = d, .slot = &r->slots[i], .disk_loss_ms = now};
         if (d->kind == STAGGERED) {
             m->disk_loss_ms += run_draw(r, 0, STAGGER_MS);
             m->reboots_ms = run_chance(r, 40) ? now + run_draw(r, 0, STAGGER_MS) : 0;
@@ -354,7 +355,6 @@ static void run_phase(struct disaster *d, bool (*is_done)(const struct disaster 
         for (unsigned i = 0; i < d->count; i++) {
             machine_poll(d, &d->machines[i]);
         }
-        killed_poll(d);
     }
 }
 
@@ -362,7 +362,7 @@ static void run_phase(struct disaster *d, bool (*is_done)(const struct disaster 
 static bool recover(struct disaster *d)
 {
     struct run *r = d->r;
-    const struct auto_restore_result *result = &d->machines[0].result;
+    const struct startup_result *result = &d->machines[0].result;
     run_phase(d, is_over, RECOVERY_MAX_MS);
     bool is_complete = members_running(d) == d->count;
     if (!is_over(d)) {
@@ -399,6 +399,11 @@ static bool lose_all_disks_again(struct disaster *d)
     return recover(d);
 }
 
+static bool have_crashed_processes_ended(struct run *r)
+{
+    return r->processes.retired_count == 0;
+}
+
 /* Stops everything, and leaves the restored disks on the hosts for the next run. */
 static void disaster_end(struct disaster *d)
 {
@@ -413,15 +418,7 @@ static void disaster_end(struct disaster *d)
             m->slot->has_started = true;
         }
     }
-    for (uint64_t ms = 0; d->killed_count > 0; ms += FAULT_MS) {
-        ensure(ms < RECOVERY_MAX_MS);
-        if (r->is_failed) {
-            sim_advance_ms(r->sim, FAULT_MS);
-        } else {
-            run_for(r, FAULT_MS);
-        }
-        killed_poll(d);
-    }
+    (void)run_until(r, have_crashed_processes_ended, RECOVERY_MAX_MS);
 }
 
 void disaster_recovery_run(struct run *r)
@@ -443,6 +440,5 @@ void disaster_recovery_run(struct run *r)
     disaster_end(d);
     sim_bucket_destroy(d->empty_mount);
     mem_free(d->history);
-    mem_free(d->killed);
     mem_free(d);
 }

@@ -253,7 +253,7 @@ static void member_change(struct run *r, struct run_slot *by, enum core_member_o
 static void members_fault(struct run *r)
 {
     struct run_slot *by = slot_leader(r);
-    if (by == NULL || r->requests_in_flight > 0 || !sim_member_is_ready(by->member) ||
+    if (by == NULL || r->requests_in_flight > 0 || !sim_process_is_ready(by->member) ||
         corruption_exists(r)) {
         return;
     }
@@ -261,6 +261,19 @@ static void members_fault(struct run *r)
     case 0: member_change(r, by, CORE_MEMBER_REMOVE); break;
     case 1: member_add(r, by); break;
     default: member_change(r, by, CORE_MEMBER_PROMOTE); break;
+    }
+}
+
+/* A member with a corrupt file or without a vote counts as lost too. */
+static void wipe_if_minority(struct run *r, struct run_slot *s)
+{
+    unsigned lost = 1;
+    for (const struct run_slot *o = r->slots; o < r->slots + r->slot_count; o++) {
+        lost += o != s &&
+                (!slot_is_ready(o) || core_is_learner(slot_core(o)) || o->corrupt_file[0] != 0);
+    }
+    if (2 * lost < r->slot_count && r->requests_in_flight == 0) {
+        slot_wipe(s);
     }
 }
 
@@ -280,8 +293,12 @@ static void on_replace_removed(struct run_request *q)
 
 void member_replace(struct run *r, struct run_slot *s)
 {
+    if (s->has_join_list) {
+        wipe_if_minority(r, s);
+        return;
+    }
     struct run_slot *by = slot_leader(r);
-    if (by == NULL || r->requests_in_flight > 0 || !sim_member_is_ready(by->member)) {
+    if (by == NULL || r->requests_in_flight > 0 || !sim_process_is_ready(by->member)) {
         return;
     }
     struct run_request *q = admin_request_new(by, CORE_CONF_CHANGE, on_replace_removed);
@@ -303,7 +320,7 @@ static void on_request_done(struct run_request *q)
 static void transfer(struct run *r)
 {
     struct run_slot *by = slot_leader(r), *to = slot_any_running(r);
-    if (by != NULL && to != by && sim_member_is_ready(by->member)) {
+    if (by != NULL && to != by && sim_process_is_ready(by->member)) {
         struct run_request *q = admin_request_new(by, CORE_TRANSFER_LEADER, on_request_done);
         q->as.transfer.member_id = to->id;
         admin_request_submit(q);
@@ -430,6 +447,8 @@ void fault_inject(struct run *r, enum run_fault f)
         disk_fault(r, s, f);
     } else if (f <= FAULT_CLOCK_JUMP) {
         clock_fault(r, s, f);
+    } else if (f == FAULT_MEMBERSHIP && r->o.has_join_list) {
+        wipe_if_minority(r, s);
     } else if (f == FAULT_MEMBERSHIP) {
         members_fault(r);
     } else if (f == FAULT_TRANSFER) {
@@ -542,7 +561,7 @@ static void on_supervisor_tick(struct env_timer *t)
         if (s->is_used && !s->is_removed && is_orphan(r, s)) {
             orphan_remove(s);
         }
-        if (s->is_used && s->member == NULL && !s->is_unstartable && s->start_ns != 0 &&
+        if (s->is_used && s->process == NULL && !s->is_unstartable && s->start_ns != 0 &&
             s->start_ns <= now) {
             slot_start(s);
         }
@@ -601,7 +620,7 @@ void faults_end(struct run *r)
             sim_disk_power_cut_after(sim_host_disk(s->host), UINT64_MAX);
             sim_host_drift_set(s->host, 0);
             disk_heal(s);
-            if (s->member == NULL && s->has_started && s->start_ns == 0) {
+            if (s->process == NULL && s->has_started && s->start_ns == 0) {
                 s->start_ns = 1;
             }
         }

@@ -10,11 +10,14 @@ bucket_dep = declare_dependency(link_with: bucket_lib, dependencies: [sim_dep, o
 
 # The simulator, which runs complete members in that environment.
 if get_option('tests')
+  machine_deps = [bucket_dep, startup_dep, standby_dep, threads_dep]
+  machine_dep = declare_dependency(dependencies: machine_deps,
+    link_with: static_library('cairn_machine', files('machine.c', 'task.c'), include_directories: inc, dependencies: machine_deps))
   simulator_sources = files('admin_request.c', 'auth_client.c', 'auth_model.c', 'snapshot_client.c', 'client.c', 'failover.c', 'faults.c', 'greedy_client.c', 'compat_version.c', 'main.c',
-    'member.c', 'model.c', 'op.c', 'op_auth.c', 'options.c', 'range_sort.c', 'db_checker.c', 'disk_rollback.c', 'authz.c', 'nospace_operator.c', 'quorum_loss.c', 'db_resync.c', 'restore.c', 'disaster_recovery.c', 'restore_process.c', 'corruption.c', 'run.c', 'scenario.c', 'backup_checker.c', 'task.c', 'backup_faults.c', 'member_lifecycle.c', 'shutdown_checker.c',
+    'model.c', 'op.c', 'op_auth.c', 'options.c', 'range_sort.c', 'db_checker.c', 'disk_rollback.c', 'authz.c', 'nospace_operator.c', 'quorum_loss.c', 'restore.c', 'disaster_recovery.c', 'corruption.c', 'run.c', 'scenario.c', 'backup_checker.c', 'backup_faults.c', 'slots.c', 'shutdown_checker.c',
     'trace.c', 'state_checker.c', 'state_checker_auth.c', 'watch_client.c')
   simulator = executable('simulator', simulator_sources, include_directories: inc,
-    dependencies: [sim_dep, bucket_dep, auto_restore_dep, restore_dep, threads_dep])
+    dependencies: [machine_dep, restore_dep])
 
   # Seeds 1 to 50 run in `make test`. CI adds 50 more, one seed of every scenario and a determinism check. The rest is nightly.
   foreach first : range(1, 200, 25)
@@ -29,12 +32,12 @@ if get_option('tests')
 
   # The simulation of --join. `make sim-join` runs more wipes.
   self_replace = executable('self_replace',
-    files('self_replace.c', 'self_replace_checker.c', 'self_replace_machine.c', 'task.c'),
-    include_directories: inc, dependencies: [sim_dep, auto_restore_dep, threads_dep])
+    files('self_replace.c', 'self_replace_checker.c'),
+    include_directories: inc, dependencies: machine_dep)
   test('sim-join', self_replace, args: ['--wipes', '100', '--twice'], suite: 'sim', timeout: 1200)
 
   # The simulation of a standby. `make sim-standby` runs more seeds.
-  sim_standby = executable('standby', files('standby.c', 'standby_checker.c', 'standby_machine.c', 'task.c'),
-    include_directories: inc, dependencies: [sim_dep, standby_dep, threads_dep])
+  sim_standby = executable('standby', files('standby.c', 'standby_checker.c'),
+    include_directories: inc, dependencies: machine_dep)
   test('sim-standby', sim_standby, args: ['--count', '20', '--twice'], suite: 'sim', timeout: 1200)
 endif

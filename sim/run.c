@@ -105,8 +105,9 @@ static bool is_up(struct run *r)
 {
     for (unsigned i = 0; i < r->slot_count; i++) {
         const struct run_slot *s = &r->slots[i];
-        if (s->is_used && s->has_started &&
-            (s->member == NULL || !sim_member_is_ready(s->member) ||
+        if (s->is_used && (s->has_started || s->has_join_list) &&
+            (!sim_process_is_ready(s->member) ||
+             (s->has_join_list && core_is_learner(slot_core(s))) ||
              slot_core(s)->is_short_of_space)) {
             return false;
         }
@@ -177,7 +178,15 @@ static void start_cluster(struct run *r)
     for (unsigned i = 0; i < r->o.members && !r->is_failed; i++) {
         slot_start(&r->slots[i]);
     }
-    if (!run_until(r, is_up, RUN_START_MS)) {
+    bool has_started = run_until(r, is_up, RUN_START_MS);
+    /* The administrator adds --join to the settings of the running cluster. */
+    for (unsigned i = 0; r->o.has_join_list && has_started && i < r->o.members; i++) {
+        r->slots[i].has_join_list = true;
+        slot_crash(&r->slots[i], false, 0);
+        slot_start(&r->slots[i]);
+        has_started = run_until(r, is_up, RUN_START_MS);
+    }
+    if (!has_started) {
         run_fail(r, "progress: a new cluster is up within %d simulated seconds",
                  RUN_START_MS / 1000);
     }
@@ -395,7 +404,6 @@ void run_destroy(struct run *r)
     sim_advance_ms(r->sim, 1000); /* lets channels close */
     backup_checker_close(r);
     state_checker_deinit(r);
-    mem_free(r->retired);
     sim_destroy(r->sim);
     mem_free(r);
 }

@@ -29,7 +29,7 @@
 #include "base/map.h"
 #include "base/prng.h"
 #include "sim/auth_model.h"
-#include "sim/member.h"
+#include "sim/machine.h"
 #include "sim/model.h"
 #include "sim/sim.h"
 
@@ -149,6 +149,7 @@ struct run_options {
     bool corrupts_while_lagging;
     bool is_single_fault; /* one fault at a time, and only in a healthy cluster (failover.c) */
     bool notifies_one_follower; /* FAULT_FALSE_PEER_DOWN reaches only one follower */
+    bool has_join_list;         /* members use --join, and FAULT_MEMBERSHIP wipes one */
     bool has_backup;            /* members back up to a repository, which is verified at the end */
     /* at the end, members restart from older copies of their disks (disk_rollback.c) */
     bool rolls_back_disks;
@@ -168,10 +169,12 @@ struct run_slot {
     char peer_url[32];
     char client_url[32];
     struct sim_host *host;
-    struct sim_member *member;          /* NULL if not running */
+    struct sim_process *process;        /* NULL if not running */
+    struct sim_process *member;         /* the same, once its startup has opened the member */
     enum compat_version compat_version; /* used when the data directory is created */
     unsigned final_puts;                /* attempts of the final write after healing */
     bool is_used;
+    bool has_join_list;           /* starts with --join */
     bool is_joiner;               /* starts by joining the existing cluster */
     bool is_add_unconfirmed;      /* the outcome of its MemberAdd is unknown */
     raft_index add_applied_index; /* of the member that received the MemberAdd, at that time */
@@ -185,9 +188,9 @@ struct run_slot {
     uint64_t repair_deadline_ms;            /* the pages must be repaired by then */
     /* copy from before the corruption, kept until the next start; or NULL */
     struct sim_disk *clean_disk;
-    bool is_unstartable;       /* its disk is unusable, so it is not restarted */
-    struct run_resync *resync; /* database resync in progress, or NULL */
-    uint64_t start_ns;         /* time of the next start; 0: not scheduled */
+    bool is_unstartable; /* its disk is unusable, so it is not restarted */
+    enum { RESYNC_NONE, RESYNC_MAY_FAIL, RESYNC_MUST_SUCCEED } resync; /* of this start */
+    uint64_t start_ns; /* time of the next start; 0: not scheduled */
     uint64_t id;
     uint64_t transferee;        /* member that can take over leadership at shutdown, or 0 */
     raft_index applied_at_stop; /* applied index at the last clean shutdown, or 0 */
@@ -298,10 +301,7 @@ struct run {
     struct run_slot slots[RUN_SLOTS_MAX];
     unsigned slot_count;
     unsigned last_leader; /* slot index */
-    struct run_retired {
-        struct sim_member *member;
-    } * retired;
-    size_t retired_count, retired_cap;
+    struct sim_processes processes;
     char initial[RUN_SLOTS_MAX * 48];
 
     struct run_client *clients[RUN_CLIENTS_MAX];
@@ -438,12 +438,16 @@ PRINTF_LIKE(2, 3) void trace(struct run *r, const char *fmt, ...);
 /* Counts a step and adds its time and host to the trace hash. */
 void trace_step(struct run *r);
 
-/* ---- member_lifecycle.c ---- */
+/* ---- slots.c ---- */
 /* Takes a free slot and creates its host. Returns NULL if all slots are in use. */
 struct run_slot *slot_add(struct run *r);
 /* Starts the member, which must not be running. A startup error fails the run unless injected
  * corruption explains it. */
 void slot_start(struct run_slot *s);
+/* Starts a stopped member so that it fetches a peer's database. The power may fail meanwhile. */
+void slot_resync(struct run_slot *s);
+/* Crashes the machine and replaces its disk. It then joins as a new member. */
+void slot_wipe(struct run_slot *s);
 /* Begins a graceful shutdown if the member is running. */
 void slot_stop(struct run_slot *s);
 /* Cuts the power (`is_power`) or kills the process, and schedules a restart after `down_ms`. */
@@ -469,7 +473,7 @@ static inline struct core *slot_core(const struct run_slot *s)
 }
 /* Returns the member's configuration. Its strings point into the slot and the run. */
 struct driver_config slot_driver_config(const struct run_slot *s);
-/* Returns true if no member, retired member or resync is running. */
+/* Returns true if no process is left, including crashed ones. */
 bool slots_all_ended(struct run *r);
 /* Writes each member's status to the trace, to help diagnose a failure. */
 void slots_trace(struct run *r);
@@ -674,14 +678,6 @@ void corruption_drop_clean_disk(struct run_slot *s);
 /* Checks the progress of repairs and acts as the operator. Called by the supervisor. */
 void corruption_tick(struct run *r);
 
-/* ---- db_resync.c ---- */
-
-/* Starts fetching a peer's database for a stopped member. It stays unstartable until resync_poll
- * sees the result. */
-void resync_begin(struct run *r, struct run_slot *s);
-/* If the resync has ended, checks its result and schedules a restart. */
-void resync_poll(struct run *r, struct run_slot *s);
-
 /* ---- admin_request.c ---- */
 /* A request that the harness submits directly to a member's driver. It is freed after on_done,
  * which is called once. */
@@ -692,7 +688,7 @@ struct run_request {
     };
     struct run *run;
     struct run_slot *slot;
-    struct sim_member *member; /* the recipient */
+    struct sim_process *member; /* the recipient */
     struct strv urls;
     struct buf body;
     struct buf response;

@@ -431,6 +431,14 @@ static void backed_up_changes(struct run_options *o)
     o->snapshot_catchup = 1;
 }
 
+static void wiped(struct run_options *o)
+{
+    backed_up_changes(o);
+    o->has_join_list = true;
+    o->duration_ms *= 2;
+    o->weights[OP_GET] = 5;
+}
+
 static void disaster_recovery(struct run_options *o)
 {
     backed_up(o);
@@ -611,6 +619,11 @@ static const struct scenario scenarios[] = {
      BIT(FAULT_MEMBERSHIP) | BIT(FAULT_COMPAT_VERSION) | BIT(FAULT_TRANSFER) | BIT(FAULT_DEFRAG) |
          BIT(FAULT_KILL),
      3, backed_up_changes},
+    {"wipes",
+     "join.md: machines with --join lose their disks; clients and the backup notice nothing",
+     BIT(FAULT_MEMBERSHIP) | CRASHES, 3, wiped},
+    {"wipes-and-corruption", "the same, while other members have corrupt files",
+     BIT(FAULT_MEMBERSHIP) | BIT(FAULT_CORRUPTION) | BIT(FAULT_ISOLATE), 5, wiped},
     {"disaster-recovery", "restore-lost-cluster.md: automatic restore, and only then",
      CRASHES | BIT(FAULT_TRANSFER), 3, disaster_recovery},
     {"disk-rollback", "architecture.md, Failure handling: a disk is rolled back", CRASHES, 3,

@@ -26,17 +26,19 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "autopilot/autopilot.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "sim/disk.h"
 
 enum {
     ROUNDS = 4,
-    POLL_MS = 20,         /* the end of a task's pause is no event, so the clock stops this often */
-    SETTLE_MS = 180000,   /* for every machine to become a voter */
-    SHUTDOWN_MS = 60000,  /* for crashed processes to end */
-    RETIRED_MAX = 40,     /* more would exceed SIM_HOSTS_MAX */
-    NEVER_MS = INT32_MAX, /* a down time that outlasts the run */
+    POLL_MS = 20,           /* faults and writes are no events, so the clock stops this often */
+    STARTUP_DISK_OPS = 150, /* more than staging and starting a member need */
+    SETTLE_MS = 180000,     /* for every machine to become a voter */
+    SHUTDOWN_MS = 60000,    /* for crashed processes to end */
+    RETIRED_MAX = 40,       /* more would exceed SIM_HOSTS_MAX */
+    NEVER_MS = INT32_MAX,   /* a down time that outlasts the run */
 };
 
 static const struct join_run *running; /* for messages */
@@ -45,7 +47,7 @@ static bool is_logging;
 /* ---- messages ---- */
 
 /* NOLINTBEGIN(bugprone-signal-handler): after an abort, the seed must still be printed */
-uint64_t join_now_ms(const struct join_run *r)
+static uint64_t join_now_ms(const struct join_run *r)
 {
     return sim_now_ns(r->sim) / 1000000;
 }
@@ -97,7 +99,7 @@ static void on_log(void *arg, const struct log_line *line)
 
 /* ---- faults ---- */
 
-uint64_t join_draw(struct join_run *r, uint64_t min, uint64_t max)
+static uint64_t join_draw(struct join_run *r, uint64_t min, uint64_t max)
 {
     return min + prng_below(&r->prng, max - min + 1);
 }
@@ -115,12 +117,12 @@ static struct join_machine *any_listed(struct join_run *r)
 
 static bool is_leader(const struct join_machine *m)
 {
-    return join_machine_core(m) != NULL && core_is_leader(join_machine_core(m));
+    return sim_process_core(m->process) != NULL && core_is_leader(sim_process_core(m->process));
 }
 
 static bool is_voter(const struct join_machine *m)
 {
-    const struct core *c = join_machine_core(m);
+    const struct core *c = sim_process_core(m->process);
     const struct member *self =
         c == NULL ? NULL : membership_find(core_members(c), core_member_id(c));
     return self != NULL && !self->is_learner;
@@ -136,6 +138,24 @@ static struct join_machine *victim_draw(struct join_run *r)
     return m;
 }
 
+static void machine_crash(struct join_machine *m, bool is_power_loss, uint64_t down_ms)
+{
+    m->start_ms = join_now_ms(m->run) + down_ms;
+    if (m->process != NULL) {
+        join_trace("%s %s", sim_host_name(m->host), is_power_loss ? "loses power" : "is killed");
+        m->host = sim_machine_crash(m->host, m->process, is_power_loss, &m->run->prng);
+        m->process = NULL;
+    }
+}
+
+static void machine_wipe(struct join_machine *m, bool is_power_loss, uint64_t down_ms)
+{
+    machine_crash(m, is_power_loss, down_ms);
+    join_trace("%s is wiped", sim_host_name(m->host));
+    sim_host_disk_set(m->host, sim_disk_create());
+    join_record_wipe(m);
+}
+
 static void wipe_if_minority(struct join_machine *m)
 {
     struct join_run *r = m->run;
@@ -149,18 +169,18 @@ static void wipe_if_minority(struct join_machine *m)
     if (m->cluster_id != 0) {
         r->totals->wipes++;
         r->totals->leader_wipes += is_leader(m);
-        r->totals->learner_wipes += join_machine_core(m) != NULL && !is_voter(m);
+        r->totals->learner_wipes += sim_process_core(m->process) != NULL && !is_voter(m);
         r->totals->second_wipes += others > 0;
     }
     bool is_power_loss = prng_chance(&r->prng, 1, 2);
-    join_machine_wipe(m, is_power_loss, delay_draw(r, 8000));
+    machine_wipe(m, is_power_loss, delay_draw(r, 8000));
 }
 
 static void crash(struct join_machine *m)
 {
     bool is_power_loss = prng_chance(&m->run->prng, 1, 2);
     m->run->totals->crashes += m->process != NULL;
-    join_machine_crash(m, is_power_loss, delay_draw(m->run, 16000));
+    machine_crash(m, is_power_loss, delay_draw(m->run, 16000));
 }
 
 /* Cuts the links from the machines in the bit set `side` to the others. 0 heals all links. */
@@ -209,12 +229,92 @@ static void fault_inject(struct join_run *r)
     }
 }
 
-void join_fault_aim(struct join_machine *m)
+/* `m` has completed a step of a join or a bootstrap. The next fault may hit it within
+ * milliseconds, which faults at random times would rarely do. */
+static void fault_aim(struct join_machine *m)
 {
     struct join_run *r = m->run;
     if (r->has_faults && m != &r->machines[r->listed_count] && prng_chance(&r->prng, 1, 4)) {
         r->victim = m;
         r->fault_ms = join_now_ms(r) + delay_draw(r, 100);
+    }
+}
+
+/* ---- machines ---- */
+
+static void on_open(void *machine)
+{
+    join_check_start(machine);
+    fault_aim(machine);
+}
+
+static void on_fatal(void *machine, int err, const char *text)
+{
+    const struct join_machine *m = machine;
+    if (sim_process_is_alive(m->process)) {
+        join_fail("%s failed: %s: %s", m->name, err_name(err), text);
+    }
+}
+
+static void on_removed(void *machine)
+{
+    const struct join_machine *m = machine;
+    if (sim_process_is_alive(m->process)) {
+        join_fail("J2: %s has its disk, but learns that it was removed", m->name);
+    }
+}
+
+static void on_join_change(void *machine, const struct autopilot_change *change)
+{
+    if (change->op == CORE_MEMBER_REMOVE) {
+        join_check_quorum(machine, change->member_id);
+    }
+    fault_aim(machine);
+}
+
+static void machine_start(struct join_machine *m)
+{
+    static const struct sim_process_events events = {.on_open = on_open,
+                                                     .on_fatal = on_fatal,
+                                                     .on_removed = on_removed,
+                                                     .on_join_change = on_join_change};
+    struct join_run *r = m->run;
+    struct sim_disk *disk = sim_host_disk(m->host);
+    struct sim_process_config c = {.node = sim_node_config(r->driver), .events = &events, .arg = m};
+    c.node.has_join_list = true;
+    c.node.driver.name = m->name;
+    c.node.driver.advertise_peer_urls = m->peer_url;
+    c.node.driver.advertise_client_urls = m->client_url;
+    join_trace("%s starts", sim_host_name(m->host));
+    m->process = sim_process_start(&r->processes, m->host, &c);
+    m->checked_index = 0;
+    sim_machine_latency_set(m->host, 0, r->disk_max_ns);
+    if (r->has_faults && prng_chance(&r->prng, 1, 5)) {
+        sim_disk_power_cut_after(disk, sim_disk_op_count(disk) + join_draw(r, 0, STARTUP_DISK_OPS));
+    }
+}
+
+static void machines_poll(struct join_run *r)
+{
+    for (struct join_machine *m = r->machines; m <= r->machines + r->listed_count; m++) {
+        if (m->process == NULL && join_now_ms(r) >= m->start_ms) {
+            machine_start(m);
+        }
+        sim_processes_poll(&r->processes);
+        struct sim_process *p = m->process;
+        if (p == NULL) {
+            continue;
+        }
+        if (!sim_process_is_alive(p)) {
+            r->totals->crashes++;
+            machine_crash(m, true, join_draw(r, 1, 3000));
+        } else if (p->err != 0) {
+            join_fail("%s cannot start: %s", m->name, buf_cstr(&p->error));
+        } else if (m->cluster_id != 0 && p->node == NULL && !p->result.has_data) {
+            join_fail("J2: %s has a member's disk, but considers it empty", m->name);
+        } else if (p->node != NULL) {
+            join_check_members(m);
+        }
     }
 }
 
@@ -225,14 +325,14 @@ static void request_send(struct join_machine *m)
 {
     if (m->process != NULL && m->process->node == NULL) {
         join_trace("%s receives a bootstrap request", m->name);
-        m->process->has_request = m->run->was_requested = true;
+        m->process->has_bootstrap_request = m->run->was_requested = true;
     }
 }
 
 static void actions_run(struct join_run *r)
 {
     uint64_t now_ms = join_now_ms(r);
-    if (r->has_faults && now_ms >= r->fault_ms && r->retired_count < RETIRED_MAX) {
+    if (r->has_faults && now_ms >= r->fault_ms && r->processes.retired_count < RETIRED_MAX) {
         r->fault_ms = now_ms + join_draw(r, 0, 6000);
         fault_inject(r);
     }
@@ -245,7 +345,7 @@ static void actions_run(struct join_run *r)
     if (now_ms >= r->write_ms) {
         struct join_machine *m = any_listed(r);
         r->write_ms = now_ms + join_draw(r, 1, 600);
-        if (is_voter(m) && node_stage(m->process->node) == NODE_SERVING) {
+        if (is_voter(m) && sim_process_is_ready(m->process)) {
             join_write(m);
         }
     }
@@ -256,7 +356,7 @@ static bool run_until(struct join_run *r, bool (*is_done)(const struct join_run 
 {
     uint64_t end_ms = join_now_ms(r) + ms;
     while (join_now_ms(r) < end_ms) {
-        join_machines_poll(r);
+        machines_poll(r);
         actions_run(r);
         if (sim_step(r->sim)) {
             r->hash = (r->hash ^ sim_now_ns(r->sim)) * UINT64_C(0x100000001b3);
@@ -278,7 +378,7 @@ static void faults_run(struct join_run *r, const char *phase, uint64_t max_ms)
     (void)run_until(r, NULL, join_draw(r, max_ms / 8, max_ms));
     r->has_faults = false;
     r->victim = NULL;
-    join_machines_poll(r); /* completes a power cut that has begun */
+    machines_poll(r); /* completes a power cut that has begun */
     for (size_t i = 0; i <= r->listed_count; i++) {
         sim_disk_power_cut_after(sim_host_disk(r->machines[i].host), UINT64_MAX);
     }
@@ -289,10 +389,10 @@ static bool is_complete(const struct join_run *r)
 {
     for (size_t i = 0; i < r->listed_count; i++) {
         const struct join_machine *m = &r->machines[i];
-        if (!is_voter(m) || node_stage(m->process->node) != NODE_SERVING) {
+        if (!is_voter(m) || !sim_process_is_ready(m->process)) {
             return false;
         }
-        const struct membership *members = core_members(join_machine_core(m));
+        const struct membership *members = core_members(sim_process_core(m->process));
         if (members->count != r->listed_count ||
             membership_voter_count(members) != members->count) {
             return false;
@@ -305,9 +405,10 @@ static bool is_complete_and_applied(const struct join_run *r)
 {
     bool is_applied = is_complete(r), has_leader = false;
     for (size_t i = 0; is_applied && i < r->listed_count; i++) {
-        struct core_log_positions log = core_log_positions(join_machine_core(&r->machines[i]));
+        struct core_log_positions log =
+            core_log_positions(sim_process_core(r->machines[i].process));
         is_applied = log.applied == log.last &&
-                     log.applied == core_applied_index(join_machine_core(&r->machines[0]));
+                     log.applied == core_applied_index(sim_process_core(r->machines[0].process));
         has_leader = has_leader || is_leader(&r->machines[i]);
     }
     return is_applied && has_leader;
@@ -327,7 +428,7 @@ static void settle(struct join_run *r)
         join_check_writes(&r->machines[i]);
         r->machines[i].is_wiped = false;
     }
-    join_machine_crash(&r->machines[r->listed_count], false, NEVER_MS);
+    machine_crash(&r->machines[r->listed_count], false, NEVER_MS);
     r->write_ms = 0;
 }
 
@@ -359,8 +460,8 @@ static void quorum_lose(struct join_run *r)
     r->totals->quorum_losses++;
     for (size_t i = 0; i <= r->listed_count / 2; i++) {
         bool is_power_loss = prng_chance(&r->prng, 1, 2);
-        join_machine_wipe(&r->machines[(first + i) % r->listed_count], is_power_loss,
-                          delay_draw(r, 4000));
+        machine_wipe(&r->machines[(first + i) % r->listed_count], is_power_loss,
+                     delay_draw(r, 4000));
     }
     r->request_ms = 0;
     r->fault_ms = join_now_ms(r) + join_draw(r, 0, 3000);
@@ -371,7 +472,7 @@ static void all_lose(struct join_run *r)
 {
     r->totals->total_losses++;
     for (size_t i = 0; i < r->listed_count; i++) {
-        join_machine_wipe(&r->machines[i], true, delay_draw(r, 8000));
+        machine_wipe(&r->machines[i], true, delay_draw(r, 8000));
     }
     r->request_ms = UINT64_MAX;
     r->was_requested = false;
@@ -418,7 +519,7 @@ static struct join_run *run_create(uint64_t seed, struct join_totals *totals)
                                        .wal_dir = "",
                                        .initial_cluster = buf_cstr(&r->list),
                                        .initial_cluster_token = "t",
-                                       .is_join = true,
+                                       .is_existing_cluster = true,
                                        .heartbeat_ms = 100,
                                        .election_ms = 1000,
                                        .pre_vote = true,
@@ -436,13 +537,13 @@ static struct join_run *run_create(uint64_t seed, struct join_totals *totals)
 
 static bool has_ended(const struct join_run *r)
 {
-    return r->retired_count == 0;
+    return r->processes.retired_count == 0;
 }
 
 static void run_destroy(struct join_run *r)
 {
     for (size_t i = 0; i <= r->listed_count; i++) {
-        join_machine_crash(&r->machines[i], false, NEVER_MS);
+        machine_crash(&r->machines[i], false, NEVER_MS);
     }
     if (!run_until(r, has_ended, SHUTDOWN_MS)) {
         join_fail("a process does not end");

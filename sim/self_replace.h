@@ -3,45 +3,26 @@
  * The simulation of --join (docs/internals/join.md), a program of its own.
  *
  *     self_replace.c          the command line, the phases of a run, and the faults
- *     self_replace_machine.c  runs the production startup and the member on a simulated host
  *     self_replace_checker.c  invariants J1 to J5
  *
- * Thread: single-threaded; the startup blocks, so it runs as a task (sim/task.h).
+ * Thread: single-threaded.
  */
 #ifndef SIM_SELF_REPLACE_H
 #define SIM_SELF_REPLACE_H
 
-#include "backup/auto_restore/auto_restore.h"
-#include "base/prng.h"
-#include "sim/sim.h"
+#include "sim/machine.h"
 
 enum { JOIN_LISTED_MAX = 5, JOIN_IDS_MAX = 512, JOIN_WRITES_MAX = 16384 };
-
-/* One server process. After a crash it shuts down on a retired host, and is then freed. */
-struct join_process {
-    struct join_machine *machine;
-    struct sim_host *host;
-    struct node_config config;
-    struct strv peer_urls;
-    struct auto_restore_options options;
-    struct sim_task *task; /* while auto_restore_run runs */
-    int err;
-    struct auto_restore_result result;
-    struct buf error;
-    struct node *node;      /* afterward */
-    uint64_t checked_index; /* the applied index at the last check of its member list */
-    bool has_request;       /* a bootstrap request is pending */
-    bool is_retired;
-};
 
 struct join_machine {
     struct join_run *run;
     struct sim_host *host;
     char name[16], peer_url[40], client_url[40];
-    struct join_process *process; /* NULL while the machine is down */
-    uint64_t start_ms;            /* when it starts again */
-    uint64_t cluster_id;          /* of the member that has started on its disk, or 0 */
-    bool is_wiped;                /* since the cluster last had all its voters */
+    struct sim_process *process; /* NULL while the machine is down */
+    uint64_t start_ms;           /* when it starts again */
+    uint64_t cluster_id;         /* of the member that has started on its disk, or 0 */
+    uint64_t checked_index;      /* the applied index at the last check of its member list */
+    bool is_wiped;               /* since the cluster last had all its voters */
 };
 
 /* A member ID that has started or has appeared in a member list. */
@@ -74,8 +55,7 @@ struct join_run {
      * address leads to it. */
     struct join_machine machines[JOIN_LISTED_MAX + 1];
     size_t listed_count;
-    struct join_process *retired[SIM_HOSTS_MAX];
-    size_t retired_count;
+    struct sim_processes processes;
 
     bool has_faults;
     uint64_t fault_ms, write_ms, request_ms; /* when the next one is due; UINT64_MAX: never */
@@ -92,29 +72,10 @@ struct join_run {
 
 /* ---- self_replace.c ---- */
 
-/* Returns the simulated time. */
-uint64_t join_now_ms(const struct join_run *r);
-/* Returns a random number from `min` to `max`, inclusive. */
-uint64_t join_draw(struct join_run *r, uint64_t min, uint64_t max);
 /* Prints an event if --log is set. */
 PRINTF_LIKE(1, 2) void join_trace(const char *format, ...);
 /* Prints the violation and the command that replays it, and exits. */
 PRINTF_LIKE(1, 2) _Noreturn void join_fail(const char *format, ...);
-/* Reports that `m` has completed a step of a join or a bootstrap. The next fault may then hit it
- * within milliseconds, which faults at random times would rarely do. */
-void join_fault_aim(struct join_machine *m);
-
-/* ---- self_replace_machine.c ---- */
-
-/* Starts the machines that are due, resumes their startups, and frees processes that have ended.
- * Call it after every step. */
-void join_machines_poll(struct join_run *r);
-/* Kills the process, if there is one, or cuts the power. The machine starts after `down_ms`. */
-void join_machine_crash(struct join_machine *m, bool is_power_loss, uint64_t down_ms);
-/* Like join_machine_crash, and replaces the disk with an empty one. */
-void join_machine_wipe(struct join_machine *m, bool is_power_loss, uint64_t down_ms);
-/* Returns the core of the machine's member, or NULL if no member runs. */
-struct core *join_machine_core(const struct join_machine *m);
 
 /* ---- self_replace_checker.c ---- */
 

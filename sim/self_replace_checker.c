@@ -65,7 +65,7 @@ static void cluster_check(struct join_machine *m)
 
 void join_check_start(struct join_machine *m)
 {
-    const struct core *c = join_machine_core(m);
+    const struct core *c = sim_process_core(m->process);
     struct join_id *id = id_record(m, core_member_id(c));
     m->cluster_id = core_cluster_id(c);
     join_trace("%s runs member %" PRIx64 " of cluster %" PRIx64, sim_host_name(m->host), id->id,
@@ -85,7 +85,7 @@ void join_check_start(struct join_machine *m)
 
 void join_check_quorum(const struct join_machine *m, uint64_t id)
 {
-    const struct membership *members = core_members(join_machine_core(m));
+    const struct membership *members = core_members(sim_process_core(m->process));
     size_t voters = 0, intact = 0;
     for (size_t i = 0; i < members->count; i++) {
         const struct member *member = &members->members[i];
@@ -104,12 +104,12 @@ void join_check_quorum(const struct join_machine *m, uint64_t id)
 void join_check_members(struct join_machine *m)
 {
     struct join_run *r = m->run;
-    const struct core *c = join_machine_core(m);
+    const struct core *c = sim_process_core(m->process);
     const struct membership *members = core_members(c);
-    if (core_applied_index(c) == m->process->checked_index) {
+    if (core_applied_index(c) == m->checked_index) {
         return;
     }
-    m->process->checked_index = core_applied_index(c);
+    m->checked_index = core_applied_index(c);
     for (size_t i = 0; i < members->count; i++) {
         (void)member_record(r, &members->members[i]);
     }
@@ -132,7 +132,7 @@ void join_check_members(struct join_machine *m)
 
 struct write {
     struct core_proposal proposal;
-    const struct join_process *process;
+    const struct sim_process *process;
     size_t number;
     struct buf body;
 };
@@ -148,7 +148,7 @@ static struct wire_put_req put_of(size_t number, char key[KEY_BYTES])
 static void on_written(struct core_request *request)
 {
     struct write *w = container_of(request, struct write, proposal.req);
-    struct join_run *r = w->process->machine->run;
+    struct join_run *r = ((const struct join_machine *)w->process->config.arg)->run;
     if (request->err == 0 && !w->process->is_retired) {
         r->is_acknowledged[w->number] = true;
         r->totals->writes++;
@@ -175,7 +175,7 @@ void join_write(struct join_machine *m)
 
 void join_check_writes(const struct join_machine *m)
 {
-    const struct mvcc_store *store = core_store(join_machine_core(m));
+    const struct mvcc_store *store = core_store(sim_process_core(m->process));
     for (size_t i = 0; i < m->run->write_count; i++) {
         char key[KEY_BYTES];
         const struct wire_put_req put = put_of(i, key);

@@ -19,11 +19,13 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/limits.h"
 #include "base/log.h"
 #include "core/db_access.h"
 #include "sim/disk.h"
 
 enum {
+    DISK_OPS_MAX = 400, /* a seed or a switch needs fewer */
     ROUNDS = 2,
     POLL_MS = 5,          /* the end of a task's pause is no event, so the clock stops this often */
     SETTLE_MS = 900000,   /* longer than the longest backoff */
@@ -39,7 +41,7 @@ static bool is_logging;
 /* ---- messages ---- */
 
 /* NOLINTBEGIN(bugprone-signal-handler): after an abort, the seed must still be printed */
-uint64_t site_now_ms(const struct site_run *r)
+static uint64_t site_now_ms(const struct site_run *r)
 {
     return sim_now_ns(r->sim) / 1000000;
 }
@@ -91,7 +93,7 @@ static void on_log(void *arg, const struct log_line *line)
 
 /* ---- writes ---- */
 
-uint64_t site_draw(struct site_run *r, uint64_t min, uint64_t max)
+static uint64_t site_draw(struct site_run *r, uint64_t min, uint64_t max)
 {
     return min + prng_below(&r->prng, max - min + 1);
 }
@@ -147,6 +149,103 @@ static void write_one(struct site_run *r)
     buf_deinit(&body);
 }
 
+/* ---- machines ---- */
+
+struct core *site_core(const struct site *m)
+{
+    return m->process != NULL && sim_process_is_alive(m->process) ? sim_process_core(m->process)
+                                                                  : NULL;
+}
+
+bool site_is_serving(const struct site *m)
+{
+    return site_core(m) != NULL && sim_process_is_ready(m->process);
+}
+
+static void on_fatal(void *site, int err, const char *text)
+{
+    const struct site *m = site;
+    if (sim_process_is_alive(m->process)) {
+        site_fail("%s failed: %s: %s", m->name, err_name(err), text);
+    }
+}
+
+static void site_start(struct site *m)
+{
+    static const struct sim_process_events events = {.on_fatal = on_fatal};
+    static const struct driver_config driver = {.name = "m",
+                                                .data_dir = "d",
+                                                .wal_dir = "",
+                                                .initial_cluster = "m=http://localhost:2380",
+                                                .initial_cluster_token = "t",
+                                                .advertise_peer_urls = "http://localhost:2380",
+                                                .advertise_client_urls = "http://localhost:2379",
+                                                .heartbeat_ms = 100,
+                                                .election_ms = 1000,
+                                                .request_bytes_max = LIMIT_REQUEST_BYTES_DEFAULT,
+                                                .txn_ops_max = LIMIT_TXN_OPS_DEFAULT,
+                                                .snapshot_count = 50,
+                                                .snapshot_catchup = 50,
+                                                .max_snapshots = 5,
+                                                .max_wals = 5,
+                                                .wal_segment_bytes = 65536,
+                                                .page_cache_bytes = 1 << 20,
+                                                .write_keys = 2};
+    struct site_run *r = m->run;
+    struct sim_disk *disk = sim_host_disk(m->host);
+    struct sim_process_config c = {.node = sim_node_config(driver),
+                                   .standby_of = m == &r->standby ? "http://source:2379" : NULL,
+                                   .events = &events,
+                                   .arg = m};
+    c.node.service.watch_progress_ms = 600000;
+    site_trace("%s starts", m->name);
+    m->checked_rev = m->read_rev = 0;
+    m->process = sim_process_start(&r->processes, m->host, &c);
+    sim_machine_latency_set(m->host, 0, r->disk_max_ns);
+    if (r->has_faults && m == &r->standby && prng_chance(&r->prng, 1, 4)) {
+        sim_disk_power_cut_after(disk, sim_disk_op_count(disk) + site_draw(r, 0, DISK_OPS_MAX));
+    }
+}
+
+static void site_crash(struct site *m, bool is_power_loss, uint64_t down_ms)
+{
+    m->start_ms = site_now_ms(m->run) + down_ms;
+    if (m->process != NULL) {
+        site_trace("%s %s", m->name, is_power_loss ? "loses power" : "ends");
+        m->run->totals->crashes += !m->process->is_drained;
+        m->host = sim_machine_crash(m->host, m->process, is_power_loss, &m->run->prng);
+        m->process = NULL;
+    }
+}
+
+static void site_poll(struct site *m)
+{
+    struct site_run *r = m->run;
+    if (m->process == NULL && site_now_ms(r) >= m->start_ms) {
+        site_start(m);
+    }
+    sim_processes_poll(&r->processes);
+    struct sim_process *p = m->process;
+    if (p == NULL) {
+        return;
+    }
+    bool has_served = m == &r->source || r->served_rev != 0;
+    if (!sim_process_is_alive(p)) {
+        site_crash(m, true, site_draw(r, 1, 3000));
+    } else if (has_served && p->node == NULL) {
+        site_fail("S6: the directory of the %s is unusable: %s", m->name, buf_cstr(&p->error));
+    } else if (sim_process_has_ended(p)) { /* it has switched, or its seed has failed */
+        r->totals->reseeds += p->err == 0 && p->standby->replace.kind == REPLACE_RESEED;
+        site_crash(m, false, p->err == 0 ? 0 : 1000);
+    }
+}
+
+static void sites_poll(struct site_run *r)
+{
+    site_poll(&r->source);
+    site_poll(&r->standby);
+}
+
 /* ---- the main loop ---- */
 
 static void link_cut(struct site_run *r, bool is_cut)
@@ -173,7 +272,7 @@ static void fault_inject(struct site_run *r)
 static void actions_run(struct site_run *r)
 {
     uint64_t now_ms = site_now_ms(r);
-    if (r->has_faults && now_ms >= r->fault_ms && r->retired_count < RETIRED_MAX) {
+    if (r->has_faults && now_ms >= r->fault_ms && r->processes.retired_count < RETIRED_MAX) {
         r->fault_ms = now_ms + site_draw(r, 0, 6000);
         fault_inject(r);
     }
@@ -317,7 +416,7 @@ static void promotion_run(struct site_run *r, bool is_forced)
 
 static bool has_ended(struct site_run *r)
 {
-    return r->retired_count == 0;
+    return r->processes.retired_count == 0;
 }
 
 static struct site_run *run_create(uint64_t seed, struct site_totals *totals)

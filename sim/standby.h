@@ -3,43 +3,26 @@
  * The simulation of a standby and its source (docs/internals/standby.md), a program of its own.
  *
  *     standby.c          the command line, the phases of a run, the faults and the source's writes
- *     standby_machine.c  runs the production startup and the member on a simulated host
  *     standby_checker.c  invariants S1 to S4, S6 and S7
  *
- * Thread: single-threaded; the seed blocks, so it runs as a task (sim/task.h).
+ * Thread: single-threaded.
  */
 #ifndef SIM_STANDBY_H
 #define SIM_STANDBY_H
 
-#include "base/prng.h"
-#include "sim/sim.h"
+#include "sim/machine.h"
 #include "standby/internal.h"
 
 enum { SITE_KEYS = 16, SITE_REVISIONS_MAX = 8192 };
-
-/* One server process. After a crash it shuts down on a retired host, and is then freed. */
-struct site_process {
-    struct site *site;
-    struct sim_host *host;
-    struct node_config config;
-    struct client_tls tls;
-    struct sim_task *task; /* while the startup runs */
-    int err;
-    struct buf error;
-    struct standby *standby; /* NULL on the source */
-    struct node *node;
-    bool is_started, is_drained, is_retired;
-    bool is_reading;  /* a linearizable read is in flight */
-    int64_t read_rev; /* the source's when it began */
-};
 
 struct site {
     struct site_run *run;
     const char *name;
     struct sim_host *host;
-    struct site_process *process; /* NULL while the machine is down */
-    uint64_t start_ms;            /* when it starts again */
+    struct sim_process *process; /* NULL while the machine is down */
+    uint64_t start_ms;           /* when it starts again */
     int64_t checked_rev;
+    int64_t read_rev; /* the source's when the read in flight began; 0: none */
 };
 
 struct site_totals {
@@ -59,8 +42,7 @@ struct site_run {
     uint64_t disk_max_ns;
     uint64_t hash; /* of all steps */
     struct site source, standby;
-    struct site_process *retired[SIM_HOSTS_MAX];
-    size_t retired_count;
+    struct sim_processes processes;
 
     bool has_faults, has_writes;
     bool is_plain; /* every revision has a put with a unique value, and none is compacted */
@@ -77,23 +59,12 @@ struct site_run {
 
 /* ---- standby.c ---- */
 
-/* Returns the simulated time. */
-uint64_t site_now_ms(const struct site_run *r);
-/* Returns a random number from `min` to `max`, inclusive. */
-uint64_t site_draw(struct site_run *r, uint64_t min, uint64_t max);
 /* Prints an event if --log is set. */
 PRINTF_LIKE(1, 2) void site_trace(const char *format, ...);
 /* Prints the violation and the command that replays it, and exits. */
 PRINTF_LIKE(1, 2) _Noreturn void site_fail(const char *format, ...);
 /* Returns the name of key `i`. */
 struct slice site_key_name(size_t i);
-
-/* ---- standby_machine.c ---- */
-
-/* Starts the machines that are due, and frees processes that have ended. Call it after every step. */
-void sites_poll(struct site_run *r);
-/* Kills the process, if there is one, or cuts the power. The machine starts after `down_ms`. */
-void site_crash(struct site *m, bool is_power_loss, uint64_t down_ms);
 /* Returns the core of the machine's member, or NULL if no member runs. */
 struct core *site_core(const struct site *m);
 /* Returns true if the machine's member serves clients. */

@@ -113,29 +113,32 @@ void sites_check(struct site_run *r)
 
 static void on_read(void *process, int64_t revision, uint64_t end_ms)
 {
-    struct site_process *p = process;
+    const struct sim_process *p = process;
+    struct site *m = p->config.arg;
     (void)end_ms;
-    p->is_reading = false;
-    if (revision != 0 && !p->is_retired && standby_rev(p->standby) < p->read_rev) {
-        site_fail("a linearizable read lacks revision %" PRId64, p->read_rev);
+    if (p->is_retired) {
+        return;
     }
-    p->site->run->totals->reads += revision != 0;
+    if (revision != 0 && standby_rev(p->standby) < m->read_rev) {
+        site_fail("a linearizable read lacks revision %" PRId64, m->read_rev);
+    }
+    m->read_rev = 0;
+    m->run->totals->reads += revision != 0;
 }
 
 void site_read(struct site_run *r)
 {
-    struct site_process *p = r->standby.process;
-    if (site_is_serving(&r->standby) && !p->standby->is_promoted && !p->is_reading &&
+    struct site *m = &r->standby;
+    if (site_is_serving(m) && !m->process->standby->is_promoted && m->read_rev == 0 &&
         r->frozen_rev == 0) {
-        p->is_reading = true;
-        p->read_rev = r->history_rev;
-        p->config.service.standby->read(p->standby, on_read, p);
+        m->read_rev = r->history_rev;
+        m->process->config.node.service.standby->read(m->process->standby, on_read, m->process);
     }
 }
 
 static void on_reply(struct core_request *request)
 {
-    const struct site_process *p = request->user;
+    const struct sim_process *p = request->user;
     if (request->err == 0 && p->standby != NULL) {
         site_fail("S4: the standby accepted a client's write");
     }

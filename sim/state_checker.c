@@ -422,7 +422,7 @@ void state_checker_check(struct run *r, struct run_slot *s)
     if (r->steps >= s->next_check) {
         s->next_check = r->steps + RUN_CHECK_STEPS;
         r->stats.checks++;
-        sim_member_check(s->member);
+        sim_process_check(s->member);
         if (node_stage(s->member->node) == NODE_SERVING) {
             db_checker_check(s);
         }
@@ -607,7 +607,7 @@ bool state_checker_compare(struct run *r)
                 return false;
             }
         }
-        sim_member_check(s->member);
+        sim_process_check(s->member);
     }
     return true;
 }

@@ -12,13 +12,14 @@
 #include "base/buf.h"
 
 struct sim_task {
-    struct sim *sim;
+    struct env_exec *exec;
+    struct env_timer pause;
     void (*run)(void *arg);
     void *arg;
     pthread_t thread;
     sem_t task_may_run;
     sem_t simulator_may_run;
-    uint64_t resume_ns; /* UINT64_MAX: blocked until wait.stop */
+    bool is_blocked;
     bool is_done;
 };
 
@@ -45,34 +46,37 @@ static void *thread_main(void *arg)
     return NULL;
 }
 
-static void block_until(struct sim_task *t, uint64_t resume_ns)
+static void wait_run(void *arg)
 {
-    t->resume_ns = resume_ns;
+    struct sim_task *t = arg;
+    t->is_blocked = true;
     release(&t->simulator_may_run);
     acquire(&t->task_may_run);
 }
 
-static void wait_run(void *arg)
-{
-    block_until(arg, UINT64_MAX);
-}
-
 static void wait_stop(void *arg)
 {
-    struct sim_task *t = arg;
-    t->resume_ns = 0;
+    ((struct sim_task *)arg)->is_blocked = false;
+}
+
+static void on_pause_end(struct env_timer *timer)
+{
+    wait_stop(container_of(timer, struct sim_task, pause));
 }
 
 static void wait_pause(void *arg, uint64_t ms)
 {
     struct sim_task *t = arg;
-    block_until(t, sim_now_ns(t->sim) + ms * 1000000);
+    t->exec->ops->timer_start(t->exec, &t->pause, ms);
+    wait_run(t);
+    t->exec->ops->timer_stop(t->exec, &t->pause);
 }
 
-struct sim_task *sim_task_create(struct sim *s, void (*run)(void *arg), void *arg)
+struct sim_task *sim_task_create(struct env *env, void (*run)(void *arg), void *arg)
 {
     struct sim_task *t = mem_zalloc(sizeof(*t));
-    t->sim = s;
+    t->exec = env->exec;
+    t->pause.fire = on_pause_end;
     t->run = run;
     t->arg = arg;
     bool is_created = sem_init(&t->task_may_run, 0, 0) == 0 &&
@@ -87,31 +91,19 @@ struct env_wait sim_task_wait(struct sim_task *t)
     return (struct env_wait){wait_run, wait_stop, wait_pause, t};
 }
 
-bool sim_task_poll(struct sim_task *t)
+void sim_task_poll(struct sim_task **task)
 {
-    if (!t->is_done && sim_now_ns(t->sim) >= t->resume_ns) {
-        release(&t->task_may_run);
-        acquire(&t->simulator_may_run);
+    struct sim_task *t = *task;
+    if (t == NULL || t->is_blocked) {
+        return;
     }
-    return t->is_done;
-}
-
-void sim_task_destroy(struct sim_task *t)
-{
-    ensure(t->is_done);
-    int err = pthread_join(t->thread, NULL);
-    ensure(err == 0);
-    (void)sem_destroy(&t->task_may_run);
-    (void)sem_destroy(&t->simulator_may_run);
-    mem_free(t);
-}
-
-bool sim_task_reap(struct sim_task **t)
-{
-    if (*t == NULL || !sim_task_poll(*t)) {
-        return false;
+    release(&t->task_may_run);
+    acquire(&t->simulator_may_run);
+    if (t->is_done) {
+        ensure(pthread_join(t->thread, NULL) == 0);
+        (void)sem_destroy(&t->task_may_run);
+        (void)sem_destroy(&t->simulator_may_run);
+        mem_free(t);
+        *task = NULL;
     }
-    sim_task_destroy(*t);
-    *t = NULL;
-    return true;
 }

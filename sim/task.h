@@ -17,21 +17,14 @@
 
 struct sim_task;
 
-/* Creates a task that calls run(arg) in the first sim_task_poll. */
-struct sim_task *sim_task_create(struct sim *s, void (*run)(void *arg), void *arg);
+/* Creates a task that calls run(arg) in the first sim_task_poll. It pauses on the timers of `env`. */
+struct sim_task *sim_task_create(struct env *env, void (*run)(void *arg), void *arg);
 
 /* Returns the wait functions for the code inside the task. */
 struct env_wait sim_task_wait(struct sim_task *t);
 
-/* If the task was woken or its pause has expired, runs it until it blocks again. Must not be called
- * from an event callback. Returns true once the task's function has returned. */
-bool sim_task_poll(struct sim_task *t);
-
-/* Frees a task whose function has returned. */
-void sim_task_destroy(struct sim_task *t);
-
-/* Polls *t unless it is NULL. If its function has returned, frees it, sets *t to NULL and returns
- * true. */
-bool sim_task_reap(struct sim_task **t);
+/* If *task is not NULL, and was woken or its pause has ended, runs it until it blocks again. Frees
+ * it and sets *task to NULL when its function has returned. */
+void sim_task_poll(struct sim_task **task);
 
 #endif

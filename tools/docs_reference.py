@@ -296,7 +296,18 @@ def readme_table(module):
     return [f'| {header[2].upper()}{header[3:]}\n{body.rstrip()}']
 
 
+def startup_section(_):
+    """Returns one table for each heading of the golden script of the startup decision."""
+    parts = re.split(r'^(## .*)$', (ROOT / 'test/data/startup/decision.txt').read_text(), flags=re.M)[1:]
+    blocks = []
+    for heading, text in zip(parts[::2], parts[1::2]):
+        rows = found(re.findall(r'^# (.*)\ndecide.*\n----\n(.*)$', text, re.M), f'cases under "{heading}"')
+        blocks += [heading, '\n'.join(['| Situation | Action |', '|---|---|', *(f'| {when} | {action} |' for when, action in rows)])]
+    return blocks
+
+
 SECTIONS = {
+    'startup': startup_section,
     'flags': flags_section,
     'feature-gates': gates_section,
     'deprecated-flags': deprecated_section,

@@ -17,7 +17,7 @@ LAYERS = {
     'member': {'usage': 2, 'health': 2, 'membership': 5, 'apply': 7, 'state_machine': 8, 'core': 9, 'driver': 10,
                'peer': 10, 'service': 11, 'httpapi': 12, 'integrity': 12, 'autopilot': 12, 'node': 13,
                'backup/restore': 6, 'backup/repository': 7, 'backup/recovery': 12, 'backup/uploader': 12,
-               'backup/auto_restore': 14},
+               'startup': 14},
     'programs': {'client': 5, 'cli': 5, 'audit': 13, 'tracing': 12, 'standby': 14, 'config': 14, 'certificates': 15,
                  'server': 16, 'proxy': 17, 'utl': 16, 'ctl': 17, 'main': 18},
 }
@@ -44,6 +44,7 @@ PUBLIC = {
     'backup/uploader': {'agent.h', 'status.h'},
     'bolt': {'bolt.h', 'shrink.h', 'whole_file.h'},
     'integrity': {'db_resync.h', 'divergence_check.h', 'hash_check_runner.h', 'page_repair.h'},
+    'startup': {'inspect.h', 'startup.h'},
 }
 PART = re.compile(r'^    struct \w+ (\w+); +/\* (\w+\.c) \*/$', re.M)
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([a-z0-9_/]+)/([^/"]+)"')

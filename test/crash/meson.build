@@ -31,6 +31,11 @@ foreach group : ['inside', 'outside', 'cut']
   test('crash-staging-' + group, staging_crash, args: group, suite: 'crash', timeout: 300)
 endforeach
 
+startup_crash = executable('startup_crash', 'startup_crash.c', include_directories: inc, dependencies: machine_dep)
+foreach group : ['create', 'bootstrap', 'restore', 'seed', 'lost-data-disk']
+  test('crash-startup-' + group, startup_crash, args: group, suite: 'crash', timeout: 300)
+endforeach
+
 standby_switch_crash = executable('standby_switch_crash', 'standby_switch_crash.c', link_whole: member_fixture_lib,
   include_directories: crash_test_inc, dependencies: [crash_dep, standby_dep])
 foreach group : ['planned', 'forced', 'reseed', 'cut', 'double']

@@ -3,7 +3,7 @@
  * Fuzzes the parser of the status that a restoring member serves to the others. A parsed status
  * must round-trip.
  */
-#include "backup/auto_restore/restore_barrier.h"
+#include "startup/barrier.h"
 #include "base/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

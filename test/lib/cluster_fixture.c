@@ -227,7 +227,7 @@ void cf_join_begin(struct cluster_fixture *f, unsigned i, unsigned from,
                        is_new ? f->members[i].name : copy.name, copy.peer_urls.items[0]);
         (void)membership_add(existing, &copy);
     }
-    dc->is_join = true;
+    dc->is_existing_cluster = true;
     dc->existing = existing;
     dc->existing_cluster_id = core_cluster_id(c);
 }

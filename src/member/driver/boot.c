@@ -661,7 +661,7 @@ static int open_existing(struct boot *b)
     if (err == 0) {
         err = make_core(b);
     }
-    if (err == 0 && is_untouched(b) && !d->config.is_join) {
+    if (err == 0 && is_untouched(b) && !d->config.is_existing_cluster) {
         err = resume_bootstrap(b);
     }
     if (err == 0) {
@@ -715,7 +715,13 @@ static int open_new(struct boot *b)
                          d->snap_dir, (unsigned long long)schema_of(b)->consistent_index,
                          d->wal_dir);
     }
-    if (d->config.is_join && d->config.existing == NULL && d->config.issued_member_id == 0) {
+    if (d->config.must_exist) {
+        return boot_fail(b, ERR_CORRUPT,
+                         "the member's data in %s has vanished during the start; check the mounts",
+                         d->config.data_dir);
+    }
+    if (d->config.is_existing_cluster && d->config.existing == NULL &&
+        d->config.issued_member_id == 0) {
         return boot_fail(b, ERR_INVALID,
                          "cannot join without the member list of the existing cluster");
     }
@@ -731,8 +737,8 @@ static int open_new(struct boot *b)
         d->config.new_compat_version == 0 ? COMPAT_LATEST : d->config.new_compat_version;
     d->compat.rules = d->compat.pin != NULL ? d->compat.pin : compat_rules(version);
     struct member_bootstrap mb = {0};
-    int err =
-        d->config.is_join ? joining_ids(b, &b->metadata) : first_entries(b, &mb, &b->metadata);
+    int err = d->config.is_existing_cluster ? joining_ids(b, &b->metadata)
+                                            : first_entries(b, &mb, &b->metadata);
     if (err == 0) {
         err = start_new(b, &mb);
     }

@@ -55,17 +55,18 @@ struct driver_config {
     const char *initial_cluster_token;
     const char *advertise_peer_urls;   /* comma-separated */
     const char *advertise_client_urls; /* comma-separated; required at every start */
-    /* With is_join and no WAL: the members from a peer's GET /members, and the cluster ID from its
+    /* With is_existing_cluster and no WAL: the members from a peer's GET /members, and the cluster ID from its
      * response header (peer-protocol 6.2). Used only during driver_open. */
     const struct membership *existing;
     uint64_t existing_cluster_id;
     uint64_t issued_member_id;  /* replaces `existing`: the ID that the leader issued for --join */
     struct auth_tokens *tokens; /* outlives the driver; NULL: authentication always fails */
     const struct url_resolver *resolver;    /* NULL: URLs are compared as text */
-    bool is_join;                           /* --initial-cluster-state existing */
+    bool is_existing_cluster;               /* --initial-cluster-state existing */
     enum compat_version new_compat_version; /* of a new data directory; 0 = the newest */
     const struct compat_rules *pin;         /* --compatibility-version; NULL: not pinned */
     bool auto_upgrade;                      /* see core_config */
+    bool must_exist; /* the startup has found data, so no member may be created */
     bool force_new_cluster;
     bool discards_v2_data; /* see core_config */
     uint32_t heartbeat_ms;

@@ -3,7 +3,7 @@
  * The status that a machine without data publishes on its peer port. Other empty machines read it
  * to agree on a restored cluster, and the leader reads it before it admits the machine.
  *
- * Thread: any. See test/unit/backup/restore_barrier_test.c, test/fuzz/restore_barrier_fuzz.c.
+ * Thread: any. See test/unit/startup/barrier_test.c, test/fuzz/restore_barrier_fuzz.c.
  */
 #ifndef MEMBERSHIP_BARRIER_STATUS_H
 #define MEMBERSHIP_BARRIER_STATUS_H
@@ -36,7 +36,7 @@ struct restore_barrier_status {
     uint64_t start_revision; /* first revision of the new cluster */
     uint64_t attempt;        /* for the reservation (backup/recovery/reservation.c) */
     uint64_t request_nonce;  /* of the machine's pending request for /cairn/join; 0: none */
-    /* For a bootstrap (backup/auto_restore/bootstrap.c). Until the machine has staged a cluster,
+    /* For a bootstrap (startup/bootstrap.c). Until the machine has staged a cluster,
      * plan.members is its list. */
     uint64_t nonce;       /* of the waiting process; 0 without --join, and for a staged restore */
     struct slice token;   /* of the staged new cluster; empty: none */

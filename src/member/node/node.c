@@ -313,8 +313,8 @@ static void make_autopilot(struct node *n)
         .on_removed = node_on_removed,
         .arg = n,
     };
-    ensure(!n->config.has_join || n->config.driver.is_join);
-    n->autopilot = n->config.has_join ? autopilot_create(&o) : NULL;
+    ensure(!n->config.has_join_list || n->config.driver.is_existing_cluster);
+    n->autopilot = n->config.has_join_list ? autopilot_create(&o) : NULL;
 }
 
 static void make_service(struct node *n)

@@ -122,7 +122,8 @@ struct node_config {
     uint64_t compact_hash_check_ms;
     uint64_t divergence_pause_ms; /* between divergence checks; 0 = default */
     bool repairs_without_quorum;  /* waives R4 of integrity/corrupt_db_replace.h */
-    bool has_join; /* --join; driver.initial_cluster is its list, and driver.is_join is set */
+    bool
+        has_join_list; /* --join; driver.initial_cluster is its list, and driver.is_existing_cluster is set */
     bool has_json_gateway;
     bool has_pprof;
     enum httpapi_console_mode console;

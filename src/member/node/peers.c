@@ -72,7 +72,7 @@ void node_on_removed(void *arg)
     log_warn("server error",
              LOG_STR("error", "the member has been permanently removed from the cluster"));
     log_warn("data-dir used by this member must be removed");
-    if (n->config.has_join) {
+    if (n->config.has_join_list) {
         log_error(
             "this member was replaced or removed, and keeps its data. To rejoin, move its "
             "data directory and any --wal-dir aside (in Kubernetes, delete its volume claim), "

@@ -668,7 +668,7 @@ static void build_driver(const struct config *c, struct driver_config *d)
         .max_learners = (uint32_t)flag_int(f, FLAG_ID_MAX_LEARNERS),
         .boot_defrag_bytes = flag_uint(f, FLAG_ID_BOOTSTRAP_DEFRAG_THRESHOLD_MEGABYTES) << 20,
         .no_strict_reconfig_check = !flag_bool(f, FLAG_ID_STRICT_RECONFIG_CHECK),
-        .is_join = strcmp(flag_text(f, FLAG_ID_INITIAL_CLUSTER_STATE), "existing") == 0,
+        .is_existing_cluster = strcmp(flag_text(f, FLAG_ID_INITIAL_CLUSTER_STATE), "existing") == 0,
         .force_new_cluster = flag_bool(f, FLAG_ID_FORCE_NEW_CLUSTER),
         .pin = compat_pin_resolve(flag_text(f, FLAG_ID_COMPATIBILITY_VERSION)),
         .discards_v2_data =
@@ -857,7 +857,7 @@ int config_build(struct flags *f, const char *default_host, struct config *out, 
     copy_urls(&out->listen_client_http, &m->client_http_urls);
     copy_urls(&out->listen_metrics, &m->metrics_urls);
     copy_urls(&out->listen_peer, &m->peer_urls);
-    m->has_join = flag_text(f, FLAG_ID_JOIN)[0] != 0;
+    m->has_join_list = flag_text(f, FLAG_ID_JOIN)[0] != 0;
     build_connections(f, m);
     build_backup(f, m);
     build_checks(f, m);

@@ -120,7 +120,7 @@ static struct http_fetch http_get(struct ctl *c, struct doctor_probe *s, const c
 }
 
 /* A restoring or joining machine fails gRPC calls with UNAVAILABLE, which the client retries until its
- * deadline. /readyz has the reason (backup/auto_restore/handlers.c). */
+ * deadline. /readyz has the reason (startup/handlers.c). */
 static void detect_restore(struct ctl *c, struct doctor_probe *s)
 {
     static const struct slice prefixes[] = {[DOCTOR_RESTORING] = SLICE_LIT("[-]restore failed: "),

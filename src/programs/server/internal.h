@@ -25,7 +25,7 @@ enum {
     SERVER_OPS_MAX = 32,   /* types of applied requests */
 };
 
-/* The resolver for driver_config and join_options. Its retry budget covers one startup. */
+/* The resolver for driver_config and cluster_query_options. Its retry budget covers one startup. */
 struct server_resolver {
     struct url_resolver base;
     struct env *env;

@@ -7,16 +7,12 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "env/data_dir.h"
 #include "os/os.h"
-#include "schema/compat_pin.h"
 #include "server/startup_error.h"
 #include "config/redact.h"
-#include "server/join.h"
 #include "certificates/renewal.h"
 #include "server/discovery_v3.h"
 #include "standby/standby.h"
-#include "wal/wal.h"
 
 enum { FD_LIMIT_MIN = 150, DISK_FULL_RETRY_MS = 2000 };
 
@@ -35,7 +31,7 @@ int server_run_failed(const struct server_run *r, const char *etcd_message, cons
         .advertise_peer = c->advertise_peer == NULL ? "" : c->advertise_peer,
         .backup_to = buf_cstr(&backup_to),
         .wal_dir = flag_text(r->flags, FLAG_ID_WAL_DIR),
-        .has_join = c->server.member.has_join,
+        .has_join_list = c->server.member.has_join_list,
     };
     struct buf problem = BUF_INIT, next = BUF_INIT;
     if (!r->is_etcd) {
@@ -105,14 +101,9 @@ static int make_config(struct server_run *r)
 
 static int check_data_dir(struct server_run *r)
 {
+    const struct restore_staging dirs = startup_directories(&r->config.server.member);
     int rc = server_data_dir_check(r);
-    char *wal = server_wal_dir(r);
-    char *db = data_dir_path(r->config.data_dir, DATA_DIR_DB);
-    /* A database with entries is not a first start, although its WAL may not be mounted. */
-    r->is_initialized = wal_exists(r->env->disk, wal) ||
-                        compat_db_version_read(r->env->disk, db).consistent_index > 0;
-    mem_free(db);
-    mem_free(wal);
+    r->is_initialized = startup_has_data(startup_inspect(&dirs));
     return rc;
 }
 
@@ -153,7 +144,7 @@ static int open_client_tls(struct server_run *r)
  * never finish its join. */
 static int check_join_tls(struct server_run *r)
 {
-    if (r->config.server.member.has_join && r->tls.peer_source.admits_clients) {
+    if (r->config.server.member.has_join_list && r->tls.peer_source.admits_clients) {
         return start_failed(
             r, "cannot use --join: the peer port cannot tell members from clients. Use "
                "a separate CA for peers (--peer-trusted-ca-file), or list the "
@@ -286,58 +277,12 @@ static int discover_v3(struct server_run *r)
         mem_free(wal);
         return SERVER_RUN_CONTINUE;
     }
-    if (r->config.server.member.driver.is_join) {
-        return SERVER_RUN_CONTINUE; /* join_cluster rejects this combination */
+    if (r->config.server.member.driver.is_existing_cluster ||
+        flag_text(r->flags, FLAG_ID_STANDBY_OF)[0] != '\0') {
+        return SERVER_RUN_CONTINUE; /* the next step rejects these combinations */
     }
     return server_discover_v3(r->env, &r->config, &r->error) == 0 ? SERVER_RUN_CONTINUE
                                                                   : discovery_failed(r);
-}
-
-static int open_standby(struct server_run *r)
-{
-    return server_standby_open(r) == 0 ? SERVER_RUN_CONTINUE
-                                       : bootstrap_failed(r, buf_cstr(&r->error));
-}
-
-/* Restores a member without data from its backup, if there is one. */
-static int auto_restore(struct server_run *r)
-{
-    return server_auto_restore(r) == 0 ? SERVER_RUN_CONTINUE
-                                       : bootstrap_failed(r, buf_cstr(&r->error));
-}
-
-/* At the first start, queries the other members for the membership and for whether this member was
- * already bootstrapped. */
-static int join_cluster(struct server_run *r)
-{
-    struct server_config *sc = &r->config.server;
-    struct driver_config *dc = &sc->member.driver;
-    bool is_alone = !dc->is_join && strchr(dc->initial_cluster, ',') == NULL;
-    if (r->is_initialized) {
-        return SERVER_RUN_CONTINUE;
-    }
-    sc->member.has_initial_corrupt_check = false; /* a new member has no data to compare */
-    if (is_alone || sc->member.has_join) {
-        return SERVER_RUN_CONTINUE;
-    }
-    if (server_join(r->env, &r->config, r->is_etcd, &r->joined, &r->error) != 0) {
-        return bootstrap_failed(r, buf_cstr(&r->error));
-    }
-    if (dc->is_join) {
-        if (compat_pin_check(dc->pin, r->joined.cluster_version, "the cluster", &r->error) != 0) {
-            return bootstrap_failed(r, buf_cstr(&r->error));
-        }
-        dc->existing = &r->joined.remotes;
-        dc->existing_cluster_id = r->joined.cluster_id;
-        dc->new_compat_version = r->joined.compat_version;
-    }
-    return SERVER_RUN_CONTINUE;
-}
-
-static void free_join_result(struct server_run *r)
-{
-    join_result_deinit(&r->joined);
-    r->joined = (struct join_result){0};
 }
 
 /* ---- the member ---- */
@@ -349,34 +294,68 @@ static void on_end(void *arg, int rc)
     os_loop_stop(r->env);
 }
 
+void server_startup_status(void *arg, const char *text)
+{
+    struct buf state = BUF_INIT;
+    (void)arg;
+    buf_printf(&state, "STATUS=%s\nEXTEND_TIMEOUT_USEC=60000000", text);
+    (void)!os_sd_notify(buf_cstr(&state));
+    buf_deinit(&state);
+}
+
 /* A member with data waits for disk space, because its cluster needs it back unattended. */
 static int create(struct server_run *r, struct buf *error)
 {
     const struct env_wait wait = os_wait(r->env);
     for (;;) {
         int err = server_create(&r->config.server, on_end, r, &r->server, error);
-        if (err != ERR_NO_SPACE || !r->is_initialized) {
+        if (err != ERR_NO_SPACE || !r->startup.has_data) {
             return err;
         }
         log_error("the disk is full; the member starts when there is space",
                   LOG_STR("next", STARTUP_DISK_FULL_ADVICE), LOG_STR("error", buf_cstr(error)));
-        (void)!os_sd_notify(
-            "STATUS=the disk is full; waiting for space\nEXTEND_TIMEOUT_USEC=60000000");
+        server_startup_status(r, "the disk is full; waiting for space");
         buf_clear(error);
         wait.pause(wait.arg, DISK_FULL_RETRY_MS);
     }
 }
 
-static int open_member(struct server_run *r)
+static int open_member(void *run, struct buf *error)
 {
+    struct server_run *r = run;
     struct server_config *sc = &r->config.server;
+    int err = r->startup.has_data ? 0 : server_first_start(r, error);
     stop_renewal(r);
     sc->on_ready = r->on_serving;
     sc->tls = server_tls_is_used(&r->tls) ? &r->tls : NULL;
+    return err != 0 ? err : create(r, error);
+}
+
+static int start_member(struct server_run *r)
+{
+    const struct flags *f = r->flags;
+    const struct startup_options o = {
+        .config = &r->config.server.member,
+        .peer_urls = &r->config.advertise_peer_urls,
+        .wait = os_wait(r->env),
+        .restore = flag_text(f, FLAG_ID_RESTORE),
+        .restore_from = flag_text(f, FLAG_ID_RESTORE_FROM),
+        .without = flag_text(f, FLAG_ID_RESTORE_WITHOUT),
+        .key_file = flag_text(f, FLAG_ID_RESTORE_KEY_FILE),
+        .abandon = flag_uint(f, FLAG_ID_RESTORE_ABANDON),
+        .start_revision = flag_int(f, FLAG_ID_RESTORE_START_REVISION),
+        .allows_plaintext = flag_bool(f, FLAG_ID_RESTORE_ALLOW_PLAINTEXT),
+        .allows_unauthenticated = flag_bool(f, FLAG_ID_RESTORE_ALLOW_UNAUTHENTICATED),
+        .repairs = flag_bool(f, FLAG_ID_REPAIR),
+        .has_standby_source = flag_text(f, FLAG_ID_STANDBY_OF)[0] != '\0',
+        .open_member = open_member,
+        .open_standby = server_standby_open,
+        .on_status = server_startup_status,
+        .disk_free = os_disk_free,
+        .arg = r,
+    };
     buf_clear(&r->error);
-    int err = server_open_with_resync(r, create, &r->error);
-    free_join_result(r);
-    if (err != 0) {
+    if (startup_run(&o, &r->startup, &r->error) != 0) {
         return bootstrap_failed(r, buf_cstr(&r->error));
     }
     config_log_serving(&r->config, server_member_id(r->server), server_quota_bytes(r->server));
@@ -399,11 +378,8 @@ static const struct {
     {"cluster", check_cluster},
     {"memory", lock_memory},
     {"renewal", start_renewal},
-    {"standby", open_standby},
     {"v3 discovery", discover_v3},
-    {"automatic restore", auto_restore},
-    {"members", join_cluster},
-    {"member", open_member},
+    {"member", start_member},
 };
 
 int server_run(struct server_run *r)
@@ -440,7 +416,7 @@ void server_run_init(struct server_run *r, struct env *env, struct flags *flags)
 
 void server_run_deinit(struct server_run *r)
 {
-    free_join_result(r);
+    cluster_query_result_deinit(&r->queried);
     config_deinit(&r->config);
     server_tls_close(&r->tls);
     client_tls_close(&r->standby_tls);

@@ -14,10 +14,11 @@
 #ifndef SERVER_RUN_H
 #define SERVER_RUN_H
 
-#include "membership/join.h"
+#include "membership/cluster_query.h"
 #include "client/dial_tls.h"
 #include "config/config.h"
 #include "server/server.h"
+#include "startup/startup.h"
 #include "certificates/server_tls.h"
 
 enum {
@@ -39,13 +40,14 @@ struct server_run {
     struct config config;
     struct server_tls tls;
     struct server_tls_watch renewal; /* of --pki-dir, until the member opens */
-    bool is_initialized;             /* a WAL exists, so the member has run before */
+    bool is_initialized;             /* the machine had data when the process began */
     struct server *server;
     bool must_restart; /* the caller must execute the program again (server_must_restart) */
 
     /* Private. */
     struct buf error;
-    struct join_result joined;
+    struct startup_result startup;
+    struct cluster_query_result queried;
     struct client_tls standby_tls;
     int rc;
 };
@@ -61,24 +63,13 @@ int server_run(struct server_run *r);
 /* Starts a graceful shutdown. Valid only after on_serving. */
 void server_run_stop(struct server_run *r);
 
-/* For a member with a backup but no data: restores it, or decides that the cluster is new. With --join, it may obtain a member ID instead. If the
- * member has data, only removes what an earlier restore left. On an error, r->error explains what
- * to do. */
-MUST_USE int server_auto_restore(struct server_run *r);
-
-/* For --standby-of, or the data directory of a standby: completes a reseed or a promotion, seeds an empty directory, and sets
- * config.server.standby. On an error, r->error explains what to do. */
-MUST_USE int server_standby_open(struct server_run *r);
+/* Queries the other members before a member's first start, and configures the driver. On an error,
+ * etcd's text is appended to `error`. */
+MUST_USE int server_first_start(struct server_run *r, struct buf *error);
+/* The open_standby of startup_options. `run` is the server_run. Sets config.server.standby. */
+MUST_USE int server_standby_open(void *run, bool has_data, struct buf *error);
 /* Tells systemd what a long startup step is doing, and extends its start timeout. */
 void server_startup_status(void *arg, const char *text);
-
-/* Calls `open` and returns its result. If the database is corrupt or has a resync marker, replaces
- * it with another member's, at most once, and then calls `open` again if it had failed. No resync
- * happens at the first start, with --force-new-cluster or with --repair=false. `error` receives the
- * error text of `open`. */
-MUST_USE int server_open_with_resync(struct server_run *r,
-                                     int (*open)(struct server_run *r, struct buf *error),
-                                     struct buf *error);
 
 /* Logs a fatal startup error and returns the exit status. `etcd_message` is the log message under
  * etcd's program name. */

@@ -50,24 +50,18 @@ static int flags_check(const struct server_run *r, struct buf *error)
     return error->len == 0 ? 0 : ERR_INVALID;
 }
 
-static int switch_finish(struct server_run *r, struct buf *error)
+int server_standby_open(void *run, bool has_data, struct buf *error)
 {
-    const struct restore_staging staging = {r->env->disk, os_append_errno, r->config.data_dir, "",
-                                            false};
-    bool has_switched;
-    int err = standby_switch_finish(&staging, &has_switched, error);
-    r->is_initialized = r->is_initialized || has_switched;
-    return err;
-}
-
-int server_standby_open(struct server_run *r)
-{
+    struct server_run *r = run;
+    const struct restore_staging dirs = {r->env->disk, os_append_errno, r->config.data_dir, "",
+                                         false};
     const struct flags *f = r->flags;
     struct server_config *sc = &r->config.server;
     struct strv endpoints = {0};
     struct buf reason = BUF_INIT;
     bool has_source = has_text(f, FLAG_ID_STANDBY_OF);
-    int err = switch_finish(r, &reason);
+    bool has_switched;
+    int err = standby_switch_finish(&dirs, &has_switched, &reason);
     bool is_promoted = standby_state_exists(r->env->disk, r->config.data_dir, DATA_DIR_PROMOTED);
     if (has_source) {
         flag_list(f, FLAG_ID_STANDBY_OF, &endpoints);
@@ -82,18 +76,17 @@ int server_standby_open(struct server_run *r)
                                       .verify_interval_s =
                                           flag_int(f, FLAG_ID_STANDBY_VERIFY_INTERVAL) / NS_PER_S,
                                       .tls = &r->standby_tls,
-                                      .has_data = r->is_initialized,
+                                      .has_data = has_data,
                                       .on_status = server_startup_status};
     err = err == 0 && has_source && !is_promoted ? flags_check(r, &reason) : err;
     err = err != 0 ? err : standby_open(&o, &sc->member, &sc->standby, &reason);
-    if (err == 0 && !has_source && !is_promoted && sc->standby != NULL) {
+    if (err == 0 && !has_source && !is_promoted) {
         err = flags_check(r, &reason);
     }
     if (err != 0) {
-        buf_printf(&r->error, "cannot start the standby: %s", buf_cstr(&reason));
+        buf_printf(error, "cannot start the standby: %s", buf_cstr(&reason));
         os_loop_run_for(r->env, 0); /* the event loop frees the connections to the source */
     }
-    r->is_initialized = r->is_initialized || (sc->standby != NULL && !is_promoted);
     strv_deinit(&endpoints);
     buf_deinit(&reason);
     return err;

@@ -196,7 +196,7 @@ static void too_many_learners(const struct startup_error *f, struct buf *problem
 /* The files are never moved automatically, because a wrong --wal-dir looks the same. */
 static void unusable_with_join(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    if (!f->has_join) {
+    if (!f->has_join_list) {
         return;
     }
     buf_printf(problem, "the data of member %s is unusable", f->name);

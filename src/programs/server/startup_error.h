@@ -27,7 +27,7 @@ struct startup_error {
     const char *advertise_peer; /* comma-separated */
     const char *backup_to;      /* without credentials; "": no backup */
     const char *wal_dir;        /* "": inside the data directory */
-    bool has_join;
+    bool has_join_list;
 };
 
 /* Appends the explanation to `problem` and the next step to `next`; both must be empty. Appends nothing for an unknown

@@ -215,25 +215,16 @@ static void on_tick(struct env_timer *t)
     replace_tick(s); /* last, because it may stop the member */
 }
 
-/* Returns 0 for a standby's directory, and for an ordinary one that is started as such. */
-static int state_load(struct standby *s, bool has_source, struct buf *error)
+static int state_load(struct standby *s, struct buf *error)
 {
     int err = standby_state_load(s->env->disk, s->data_dir, DATA_DIR_STANDBY, &s->state);
-    if (err == ERR_NOT_FOUND && has_source) {
-        buf_printf(error,
-                   "%s holds the data of a member that is not a standby, and is never replaced. "
-                   "Set --data-dir to an empty directory",
-                   s->data_dir);
-        return ERR_EXISTS;
-    }
-    if (err != 0 && err != ERR_NOT_FOUND) {
+    if (err != 0) {
         buf_printf(error,
                    "cannot read member/cairn/standby in %s: %s. Check the file's permissions, or "
                    "move the directory aside to seed a new standby",
                    s->data_dir, err_text(err));
-        return err;
     }
-    return 0;
+    return err;
 }
 
 /* A pin would raise the version at once. */
@@ -289,15 +280,15 @@ int standby_open(const struct standby_options *o, struct node_config *member, st
         *out = s;
         return 0;
     }
-    int err = o->has_data ? state_load(s, has_source, error) : 0;
-    err = err == 0 && s->state.cluster_id != 0 ? pin_check(s, error) : err;
+    int err = o->has_data ? state_load(s, error) : 0;
+    err = err == 0 && o->has_data ? pin_check(s, error) : err;
     if (err == 0 && has_source) {
         buf_clear(&s->state.source);
         strv_join(&s->state.source, o->endpoints, ",");
         err = source_open(s, o, error);
         err = err != 0 || o->has_data ? err : standby_seed(s, o, error);
     }
-    if (err != 0 || s->state.cluster_id == 0) {
+    if (err != 0) {
         standby_close(s);
         *out = NULL;
         return err;

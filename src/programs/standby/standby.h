@@ -31,14 +31,13 @@ struct standby_options {
     const char *password;
     int64_t verify_interval_s; /* 0: verify only on request */
     struct client_tls *tls;    /* zeroed; the caller closes it after destroying the env */
-    bool has_data;             /* the data directory holds a member */
+    bool has_data;             /* the data directory holds a standby, or a promoted member */
     /* Reports the progress of the seed, about once per second. `arg` is NULL. */
     void (*on_status)(void *arg, const char *text);
 };
 
 /* Prepares `member` for node_open as a standby. An empty data directory is seeded first, which
- * blocks and runs the event loop. Sets *out to NULL if the member is no standby, because there are
- * no endpoints and its directory is an ordinary one. A promoted member ignores the endpoints, and
+ * blocks and runs the event loop. A promoted member ignores the endpoints, and
  * its *out only reports the status. `member` is borrowed until standby_close. Call
  * standby_switch_finish first.
  *

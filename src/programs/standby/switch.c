@@ -11,8 +11,6 @@
 #include "schema/compat_pin.h"
 #include "schema/schema.h"
 
-/* The plan is this prefix, which that of an automatic restore lacks, and the old revision. */
-#define PLAN_PREFIX "standby-switch "
 /* In an old directory. It proves that a switch created the directory, and its time says when. */
 #define RETIRED_FILE "cairn/retired"
 
@@ -196,7 +194,7 @@ int standby_switch_build(struct standby_switch *w, struct buf *error)
 int standby_switch_commit(const struct standby_switch *w, struct buf *error)
 {
     struct buf plan = BUF_INIT;
-    buf_printf(&plan, PLAN_PREFIX "%" PRId64, w->old_rev);
+    buf_printf(&plan, RESTORE_PLAN_STANDBY_SWITCH "%" PRId64, w->old_rev);
     int err = restore_staging_write_plan(&w->staging, buf_slice(&plan), error);
     buf_deinit(&plan);
     return err;
@@ -262,8 +260,10 @@ int standby_switch_finish(const struct restore_staging *b, bool *out_has_switche
         return 0;
     }
     int err = restore_staging_read_plan(b, &plan);
-    if (err == 0 && slice_has_prefix(buf_slice(&plan), SLICE_LIT(PLAN_PREFIX))) {
-        err = is_standby ? member_retire(b, buf_cstr(&plan) + strlen(PLAN_PREFIX), error) : 0;
+    if (err == 0 && slice_has_prefix(buf_slice(&plan), SLICE_LIT(RESTORE_PLAN_STANDBY_SWITCH))) {
+        err = is_standby
+                  ? member_retire(b, buf_cstr(&plan) + strlen(RESTORE_PLAN_STANDBY_SWITCH), error)
+                  : 0;
         err = err != 0 ? err : restore_staging_install(b, error);
         *out_has_switched = err == 0;
     } else {

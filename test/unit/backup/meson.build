@@ -33,5 +33,3 @@ test('backup_golden', executable('backup_golden_test', 'golden_test.c', '../../l
 test('restore_new_cluster', executable('restore_new_cluster_test', 'new_cluster_test.c',
   include_directories: inc, dependencies: [restore_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit')
-test('restore_barrier', executable('restore_barrier_test', 'restore_barrier_test.c',
-  include_directories: inc, dependencies: [auto_restore_dep, cmocka_dep]), suite: 'unit', timeout: 120)

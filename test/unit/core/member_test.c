@@ -585,7 +585,7 @@ static void wrong_initial_cluster_fails_the_start(void **state)
     (void)state;
     m.config.initial_cluster = "zz=http://127.0.0.1:2380";
     expect_start_error("couldn't find local name \"m1\" in the initial cluster configuration");
-    m.config.is_join = true;
+    m.config.is_existing_cluster = true;
     m.config.initial_cluster = "m1=http://127.0.0.1:2380";
     expect_start_error("cannot join without the member list of the existing cluster");
 }

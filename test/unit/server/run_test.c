@@ -140,7 +140,7 @@ static const struct {
      "addresses",
      "listen tcp 203.0.113.1:1: bind: cannot assign requested address"},
     {{"--auto-compaction-retention=x"}, "cluster", "error parsing"},
-    {{"--initial-cluster-state=existing"}, "members", ""},
+    {{"--initial-cluster-state=existing"}, "member", ""},
     {{"--auth-token=bad"}, "member", "auth: invalid auth options"},
     {{"--initial-cluster=a=http://127.0.0.1:1"}, "member", "couldn't find local name \"default\""},
 };

@@ -30,6 +30,8 @@
 
 enum { RESTORE_PLAN_BYTES_MAX = 1 << 20 };
 #define RESTORE_STAGING_DIR "member.new"
+/* The plan of a standby's reseed or promotion is this prefix and the old revision. */
+#define RESTORE_PLAN_STANDBY_SWITCH "standby-switch "
 
 struct restore_staging {
     struct env_disk *disk;

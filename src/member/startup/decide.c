@@ -1,0 +1,146 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "startup/decide.h"
+
+static enum startup_row decide_with_data(const struct startup_facts *f)
+{
+    if (f->state == STARTUP_STANDBY && !f->is_standby_open) {
+        return STARTUP_ROW_OPEN_STANDBY;
+    }
+    if (f->state != STARTUP_STANDBY && f->has_standby_source) {
+        return STARTUP_ROW_NOT_A_STANDBY;
+    }
+    if (f->database != STARTUP_DATABASE_UNTRIED && f->may_resync &&
+        f->state != STARTUP_DATABASE_ONLY) {
+        return STARTUP_ROW_RESYNC;
+    }
+    /* A marked member that got no replacement still votes. It serves no diverged database. */
+    return f->database == STARTUP_DATABASE_UNUSABLE ? STARTUP_ROW_DATABASE_UNUSABLE
+                                                    : STARTUP_ROW_START;
+}
+
+static enum startup_row decide_staged(const struct startup_facts *f)
+{
+    if (f->is_bootstrap_plan ? !f->has_join_list : !f->has_repository) {
+        return STARTUP_ROW_IGNORE_PLAN;
+    }
+    if (f->is_plan_current || f->mode == STARTUP_MODE_REFUSE) {
+        return STARTUP_ROW_RESUME_PLAN;
+    }
+    if (!f->is_observed) {
+        return STARTUP_ROW_OBSERVE;
+    }
+    return f->is_plan_running ? STARTUP_ROW_RESUME_PLAN : STARTUP_ROW_IGNORE_PLAN;
+}
+
+/* ---- an empty machine with --join, which waits instead of refusing ---- */
+
+static enum startup_row decide_with_join_list(const struct startup_facts *f)
+{
+    if (f->peers >= STARTUP_PEERS_RUNNING) {
+        return f->peers == STARTUP_PEERS_RUNNING ? STARTUP_ROW_ADMISSION
+                                                 : STARTUP_ROW_WAIT_SEVERAL_CLUSTERS;
+    }
+    if (f->repo == STARTUP_REPO_HAS_BACKUP && f->mode == STARTUP_MODE_RESTORE) {
+        return f->has_failed ? STARTUP_ROW_WAIT_RESTORE_FAILED : STARTUP_ROW_RESTORE;
+    }
+    if (f->repo != STARTUP_REPO_EMPTY) {
+        return f->repo == STARTUP_REPO_HAS_BACKUP    ? STARTUP_ROW_WAIT_BACKUP_EXISTS
+               : f->repo == STARTUP_REPO_UNREACHABLE ? STARTUP_ROW_WAIT_REPO_UNREACHABLE
+                                                     : STARTUP_ROW_WAIT_REPO_UNUSABLE;
+    }
+    if (!f->is_bootstrap_wanted) {
+        return STARTUP_ROW_WAIT_REQUEST;
+    }
+    return f->peers == STARTUP_PEERS_ALL_EMPTY && !f->is_bootstrap_opposed
+               ? STARTUP_ROW_BOOTSTRAP
+               : STARTUP_ROW_WAIT_MACHINES;
+}
+
+/* ---- an empty machine with etcd's --initial-* flags ---- */
+
+/* etcd's own checks follow, which query the other members (membership/cluster_query.h). */
+static enum startup_row as_etcd(const struct startup_facts *f)
+{
+    return f->is_existing_cluster ? STARTUP_ROW_JOIN : STARTUP_ROW_CREATE;
+}
+
+/* Allows the start only if the running cluster expects this machine to be empty. */
+static enum startup_row decide_beside_a_cluster(const struct startup_facts *f)
+{
+    if ((f->mode == STARTUP_MODE_REFUSE && f->repo == STARTUP_REPO_EMPTY) ||
+        (f->is_existing_cluster && (f->standing == STARTUP_UNKNOWN || !f->has_name_in_cluster))) {
+        return as_etcd(f);
+    }
+    switch (f->standing) {
+    case STARTUP_LATE_FOUNDER: return STARTUP_ROW_JOIN;
+    case STARTUP_FOUNDER: return STARTUP_ROW_PEER_STARTS_EMPTY;
+    case STARTUP_LOST_DISK: return STARTUP_ROW_LOST_DISK;
+    case STARTUP_UNKNOWN:
+    case STARTUP_ADDED: break;
+    }
+    return STARTUP_ROW_OUTSIDER;
+}
+
+static enum startup_row decide_with_initial_flags(const struct startup_facts *f)
+{
+    if (f->peers >= STARTUP_PEERS_RUNNING) {
+        return decide_beside_a_cluster(f);
+    }
+    switch (f->repo) {
+    case STARTUP_REPO_UNREACHABLE: return STARTUP_ROW_REPO_UNREACHABLE;
+    case STARTUP_REPO_UNUSABLE: return STARTUP_ROW_REPO_UNUSABLE;
+    case STARTUP_REPO_HAS_BACKUP:
+        return f->mode == STARTUP_MODE_RESTORE ? STARTUP_ROW_RESTORE : STARTUP_ROW_BACKUP_EXISTS;
+    case STARTUP_REPO_EMPTY: break;
+    }
+    /* An unmounted file system looks like an empty repository, so emptiness proves nothing. */
+    if (f->mode == STARTUP_MODE_RESTORE) {
+        return STARTUP_ROW_REPO_EMPTY;
+    }
+    return f->peers == STARTUP_PEERS_SILENT ? as_etcd(f) : STARTUP_ROW_PEER_RESTORES;
+}
+
+/* The machine may only join a cluster that was unreachable before, and has added it. */
+static enum startup_row decide_after_abandoned_restore(const struct startup_facts *f)
+{
+    enum startup_row row = decide_with_initial_flags(f);
+    bool is_expected = f->peers >= STARTUP_PEERS_RUNNING && f->is_existing_cluster &&
+                       f->standing != STARTUP_UNKNOWN && !f->has_name_in_cluster;
+    return is_expected || startup_action_of(row) == STARTUP_REFUSE ? row
+                                                                   : STARTUP_ROW_RESTORE_ABANDONED;
+}
+
+enum startup_row startup_decide(const struct startup_facts *f)
+{
+    if (startup_has_data(f->state)) {
+        return decide_with_data(f);
+    }
+    if (f->has_standby_source) {
+        return STARTUP_ROW_SEED;
+    }
+    bool ignores_backup =
+        f->mode == STARTUP_MODE_NONE || (f->mode == STARTUP_MODE_REFUSE && !f->has_repository);
+    if (ignores_backup && !f->has_join_list) {
+        return as_etcd(f);
+    }
+    if (f->state == STARTUP_STAGED) {
+        return decide_staged(f);
+    }
+    if (!f->is_observed) {
+        return STARTUP_ROW_OBSERVE;
+    }
+    if (f->has_join_list) {
+        return decide_with_join_list(f);
+    }
+    return f->has_failed ? decide_after_abandoned_restore(f) : decide_with_initial_flags(f);
+}
+
+enum startup_action startup_action_of(enum startup_row row)
+{
+    static const enum startup_action actions[] = {
+#define ROW(id, action) STARTUP_##action,
+#include "startup/rows.def"
+#undef ROW
+    };
+    return actions[row];
+}

@@ -1,0 +1,107 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The messages of the rows that wait or refuse. A name in braces stands for a field of struct
+ * startup_details, or for a phrase that depends on the settings.
+ */
+#include <string.h>
+
+#include "membership/cluster_query.h"
+#include "startup/decide.h"
+
+#define NO_DATA "this machine has no data"
+#define NO_POINT "{repo_url} has no usable recovery point although it "
+#define CHECK_KEYS "Check the URL and the keys with `cairnutl backup ls`"
+
+static const char *const messages[STARTUP_ROW_COUNT] = {
+    [STARTUP_ROW_DATABASE_UNUSABLE] = "{failure}",
+    [STARTUP_ROW_NOT_A_STANDBY] =
+        "cannot start the standby: {data_dir} holds the data of a member that is not a standby, "
+        "and is never replaced. Set --data-dir to an empty directory",
+    [STARTUP_ROW_LOST_DISK] =
+        "the cluster is still running ({peer_url} responds), but " NO_DATA ". Replace this member "
+        "instead of restoring: run `cairnctl member replace {name}` against the other members and "
+        "follow its instructions. If the other members have lost quorum, see "
+        "docs/how-to/recover-from-quorum-loss.md",
+    [STARTUP_ROW_PEER_STARTS_EMPTY] =
+        "{peer_url} is starting a new, empty cluster, but this machine {objection}. To restore, "
+        "stop that member, remove its data directory, and check its CAIRN_RESTORE and its "
+        "repository. To create a new cluster, start once with CAIRN_RESTORE=none",
+    [STARTUP_ROW_PEER_RESTORES] =
+        "{peer_url} is restoring this cluster from a backup, but on this machine {repo_url} is "
+        "empty. Check that the file system is mounted, and set the same CAIRN_RESTORE here",
+    [STARTUP_ROW_BACKUP_EXISTS] = NO_DATA
+    ", no other member responds, and {repo_url} contains a backup up to {newest}. "
+    "{join_advice}If any member still has its disk, start or recover that member instead. To "
+    "restore the backup, set CAIRN_RESTORE=latest on every machine. To create a new cluster, "
+    "set CAIRN_BACKUP_TO to a different repository",
+    [STARTUP_ROW_REPO_EMPTY] = NO_DATA
+    " and is set to restore a backup, but {repo_url} is empty. Check that the file "
+    "system is mounted and the URL is correct. To create a new cluster, start once with "
+    "CAIRN_RESTORE=refuse and without CAIRN_RESTORE_FROM",
+    [STARTUP_ROW_REPO_UNREACHABLE] = NO_DATA
+    ", no other member responds, and the backup repository cannot be read: "
+    "{repo_detail}. {join_advice}Fix access to the repository. To create a new cluster without "
+    "this check, start once with CAIRN_RESTORE=none",
+    [STARTUP_ROW_REPO_UNUSABLE] =
+        NO_DATA ", and " NO_POINT "is not empty (it contains {repo_detail}). " CHECK_KEYS
+                ". To create a new cluster anyway, start once with CAIRN_RESTORE=none",
+    [STARTUP_ROW_RESTORE_ABANDONED] = "{failure}",
+    [STARTUP_ROW_WAIT_SEVERAL_CLUSTERS] = "the listed machines belong to different clusters: "
+                                          "{clusters}. Correct --join, or stop the wrong member",
+    [STARTUP_ROW_WAIT_RESTORE_FAILED] = "This machine joins if the others restore the cluster. Its "
+                                        "own restore failed and will be retried: {failure}",
+    [STARTUP_ROW_WAIT_BACKUP_EXISTS] =
+        "{repo_url} contains a backup up to {newest}. If any member still has its disk, start or "
+        "recover that member. Otherwise set CAIRN_RESTORE=latest on every machine",
+    [STARTUP_ROW_WAIT_REPO_UNREACHABLE] = "The backup repository cannot be read: {repo_detail}",
+    [STARTUP_ROW_WAIT_REPO_UNUSABLE] = NO_POINT "contains {repo_detail}. " CHECK_KEYS,
+    [STARTUP_ROW_WAIT_MACHINES] = "A new cluster needs all listed machines",
+    [STARTUP_ROW_WAIT_REQUEST] =
+        "If the cluster exists, start its members and check that their data directories are "
+        "mounted. To create it, start all listed machines and run `cairnctl bootstrap`",
+};
+
+/* `at` points to an opening brace. */
+static const char *value_of(const char *at, const struct startup_facts *f,
+                            const struct startup_details *d)
+{
+    const char *const values[][2] = {
+        {"{name}", d->name},
+        {"{data_dir}", d->data_dir},
+        {"{repo_url}", d->repo_url},
+        {"{repo_detail}", d->repo_detail},
+        {"{newest}", d->newest},
+        {"{peer_url}", d->peer_url},
+        {"{clusters}", d->clusters},
+        {"{failure}", d->failure},
+        {"{join_advice}", f->is_existing_cluster ? STARTUP_JOIN_ADVICE ". " : ""},
+        {"{objection}", f->mode == STARTUP_MODE_RESTORE
+                            ? "is set to restore a backup"
+                            : "does not see an empty backup repository"},
+    };
+    size_t i = 0;
+    while (strncmp(at, values[i][0], strlen(values[i][0])) != 0) {
+        i++;
+        ensure(i < ARRAY_LEN(values));
+    }
+    return values[i][1];
+}
+
+void startup_explain(enum startup_row row, const struct startup_facts *f,
+                     const struct startup_details *d, struct buf *out)
+{
+    if (row == STARTUP_ROW_OUTSIDER) {
+        cluster_query_describe_outsider(d->peer_url,
+                                        f->standing == STARTUP_ADDED ? d->added_settings : "",
+                                        d->name, d->peer_urls, out);
+    }
+    for (const char *at = messages[row]; at != NULL && *at != '\0';) {
+        size_t len = strcspn(at, "{");
+        buf_append(out, at, len);
+        at += len;
+        if (*at == '{') {
+            buf_append_cstr(out, value_of(at, f, d));
+            at = strchr(at, '}') + 1;
+        }
+    }
+}

@@ -1,0 +1,193 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The HTTP and gRPC handlers of a machine while it restores or waits to join. Only members may read /cairn/restore
+ * (peer/access.h).
+ */
+#include <string.h>
+
+#include "startup/internal.h"
+#include "base/log.h"
+#include "grpc/status.h"
+#include "membership/initial_cluster.h"
+#include "wire/join.pb-c.h"
+#include "wire/pb.h"
+
+enum { CONNECTIONS_MAX = 256 };
+
+static void respond(struct net_http_req *req, int status, const char *type, struct slice body)
+{
+    const struct net_http_header headers[] = {{"Content-Type", slice_cstr(type)}};
+    net_http_respond(req, status, headers, 1, body);
+}
+
+static void add_urls(struct strv *out, const struct strv *urls)
+{
+    for (size_t i = 0; i < urls->count; i++) {
+        strv_add(out, slice_cstr(urls->items[i]));
+    }
+}
+
+/* The members of --initial-cluster and, once the backup has been read, those of the backup. */
+static void member_urls(void *arg, struct strv *out)
+{
+    const struct startup *st = arg;
+    struct initial_cluster ic = {0};
+    struct buf ignored = BUF_INIT;
+    if (initial_cluster_parse(st->member->initial_cluster, &ic, &ignored) == 0) {
+        for (size_t i = 0; i < ic.count; i++) {
+            add_urls(out, &ic.items[i].urls);
+        }
+    }
+    for (size_t i = 0; i < st->peer_count; i++) {
+        add_urls(out, &st->peers[i].urls);
+    }
+    initial_cluster_deinit(&ic);
+    buf_deinit(&ignored);
+}
+
+static void on_restore(void *arg, struct net_http_req *req)
+{
+    struct startup *st = arg;
+    struct buf out = BUF_INIT;
+    struct restore_barrier_status status = {.name = slice_cstr(st->member->name)};
+    if (!peer_access_check(&st->access, req)) {
+        return;
+    }
+    if (st->is_staged) {
+        status = st->staged;
+    } else if (st->facts.has_join_list) {
+        status.plan.members = slice_cstr(st->member->initial_cluster);
+        status.nonce = st->nonce;
+        status.problem = buf_slice(&st->problem);
+    }
+    status.request_nonce = st->request_nonce;
+    status.objects_done = st->objects_done;
+    status.objects_total = st->objects_total;
+    restore_barrier_status_encode(&status, &out);
+    respond(req, 200, "text/plain; charset=utf-8", buf_slice(&out));
+    buf_deinit(&out);
+}
+
+static void on_live(void *arg, struct net_http_req *req)
+{
+    (void)arg;
+    respond(req, 200, "text/plain; charset=utf-8", SLICE_LIT("ok\n"));
+}
+
+static void on_ready(void *arg, struct net_http_req *req)
+{
+    struct startup *st = arg;
+    struct buf out = BUF_INIT;
+    buf_printf(&out, "[-]%s failed: %s\n", st->is_restoring ? "restore" : "join",
+               buf_cstr(&st->status));
+    respond(req, 503, "text/plain; charset=utf-8", buf_slice(&out));
+    buf_deinit(&out);
+}
+
+static void on_health(void *arg, struct net_http_req *req)
+{
+    const struct startup *st = arg;
+    respond(req, 503, "application/json",
+            st->is_restoring ? SLICE_LIT("{\"health\":\"false\",\"reason\":\"RESTORING\"}")
+                             : SLICE_LIT("{\"health\":\"false\",\"reason\":\"JOINING\"}"));
+}
+
+/* Fails every gRPC call with UNAVAILABLE, so that clients retry or use another endpoint. The
+ * message has the first reason for waiting; /readyz has all of them. */
+static void on_call(void *arg, struct grpc_error *e)
+{
+    struct startup *st = arg;
+    const char *status = buf_cstr(&st->status);
+    grpc_error_set(e, GRPC_UNAVAILABLE, "cairn: this member is %s: %.*s",
+                   st->is_restoring ? "restoring from the backup" : "waiting to join its cluster",
+                   (int)strcspn(status, ";"), status);
+}
+
+/* Without client certificates, every client will have full access to the new cluster anyway. */
+static void on_bootstrap(struct grpc_call *call, struct slice msg)
+{
+    struct startup *st = grpc_call_service(call);
+    const char *name = grpc_call_peer_common_name(call);
+    bool has_name = name != NULL && name[0] != '\0';
+    Cairnpb__BootstrapStartResponse response = CAIRNPB__BOOTSTRAP_START_RESPONSE__INIT;
+    struct buf body = BUF_INIT;
+    struct arena arena;
+    (void)msg;
+    if (has_name ? strcmp(name, AUTH_ROOT) != 0 : st->options.config->service.client_cert_auth) {
+        grpc_call_fail_code(call, GRPC_PERMISSION_DENIED,
+                            "cairn: creating a cluster requires a client certificate with the "
+                            "common name root, such as pki/admin.pem");
+        return;
+    }
+    if (!st->is_bootstrap_logged) {
+        st->is_bootstrap_logged = true;
+        log_info("received a request to create a new cluster",
+                 LOG_STR("remote-addr", grpc_call_peer(call)),
+                 LOG_STR("certificate", has_name ? name : ""));
+    }
+    if (st->refusal.len == 0) { /* a refused request must not take effect when the cause ends */
+        startup_bootstrap_request(st);
+    }
+    arena_init(&arena, 0);
+    response.reason = wire_pb_string(&arena, buf_slice(&st->status));
+    response.problem = wire_pb_string(&arena, buf_slice(&st->refusal));
+    wire_pb_append(&body, &response.base);
+    grpc_call_finish_unary(call, buf_slice(&body));
+    buf_deinit(&body);
+    arena_deinit(&arena);
+}
+
+static const struct grpc_method bootstrap_method = {.service = "cairnpb.Bootstrap",
+                                                    .name = "Start",
+                                                    .kind = GRPC_KIND_UNARY,
+                                                    .on_message = on_bootstrap};
+
+int startup_listen(struct startup *st)
+{
+    if (st->net != NULL) {
+        return 0;
+    }
+    st->is_net_stopped = false;
+    st->grpc =
+        grpc_server_create(st->env, &(struct grpc_server_options){.unknown_method_error = on_call,
+                                                                  .unknown_method_arg = st});
+    if (st->facts.has_join_list) {
+        grpc_server_add(st->grpc, &bootstrap_method, 1, st);
+    }
+    const struct net_server_options o = {
+        .env = st->env, .grpc = st->grpc, .quota = {.connections_max = CONNECTIONS_MAX}};
+    const struct net_http_handler health_handlers[STARTUP_HEALTH_HANDLERS] = {
+        {.prefix = "/livez", .buffers_body = true, .on_request = on_live, .arg = st},
+        {.prefix = "/readyz", .buffers_body = true, .on_request = on_ready, .arg = st},
+        {.prefix = "/health", .buffers_body = true, .on_request = on_health, .arg = st}};
+    st->peer_handler = (struct net_http_handler){
+        .prefix = BARRIER_STATUS_PATH, .buffers_body = true, .on_request = on_restore, .arg = st};
+    peer_access_init(&st->access, st->env, st->options.config->allows_insecure_extensions,
+                     member_urls, st);
+    memcpy(st->health_handlers, health_handlers, sizeof(health_handlers));
+    st->net = net_server_create(&o);
+    return node_listen_early(st->options.config, st->net, &st->peer_handler, st->health_handlers,
+                             STARTUP_HEALTH_HANDLERS, st->error);
+}
+
+static void on_stopped(void *arg)
+{
+    struct startup *st = arg;
+    ensure(!st->is_net_stopped);
+    st->is_net_stopped = true;
+    startup_wake(st);
+}
+
+void startup_stop_listening(struct startup *st)
+{
+    if (st->net != NULL) {
+        net_server_stop(st->net, 0, on_stopped, st);
+        while (!st->is_net_stopped) {
+            startup_wait(st);
+        }
+        net_server_destroy(st->net);
+        grpc_server_destroy(st->grpc);
+        st->net = NULL;
+        startup_pause(st, 1); /* the listeners close in the next loop iteration */
+    }
+}

@@ -1,0 +1,263 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The state of one startup, shared by the files of this module.
+ */
+#ifndef STARTUP_INTERNAL_H
+#define STARTUP_INTERNAL_H
+
+#include "startup/startup.h"
+#include "startup/barrier.h"
+#include "startup/decide.h"
+#include "net/http_request.h"
+#include "net/server.h"
+#include "peer/access.h"
+
+enum {
+    STARTUP_HEALTH_HANDLERS = 3,
+    STARTUP_POLL_PERIOD_MS = 1000, /* between two polls of the peers */
+    STARTUP_LIST_PERIOD_MS = 5000, /* between two listings of the repository */
+};
+
+/* What a running member reports about its cluster and about this machine. */
+struct startup_live_peer {
+    const char *url;     /* of the responding member; NULL: none is running */
+    uint64_t cluster_id; /* of the responding member */
+    uint64_t member_id;  /* its member with our peer URLs; 0: none */
+    bool is_started;     /* that member has a name: it is an initial member or has started */
+    bool is_learner;     /* that member is a learner */
+    bool is_published;   /* that member has client URLs, so it has served */
+    bool is_serving;     /* some member has client URLs, so the cluster has had a quorum */
+    const char *
+        added_settings; /* from cluster_query_added_settings; NULL: `member add` has not named us */
+};
+
+/* Another machine, and the result of its last poll. */
+struct startup_peer {
+    struct startup *owner;
+    struct net_request_handle *request;
+    char *name;
+    struct strv urls;
+    bool is_excluded;
+    enum restore_barrier_peer_state state;
+    struct buf body; /* its /cairn/restore response; `status` borrows from it */
+    struct restore_barrier_status status;
+    struct startup_live_peer live;
+    struct buf failure;        /* why it is unreachable or forbidden */
+    struct buf added_settings; /* `live` borrows it */
+};
+
+struct startup {
+    struct startup_options options;
+    struct env *env;
+    const struct driver_config *member;
+    struct restore_staging staging; /* the member's directories */
+    struct startup_facts facts;
+    struct startup_result *result;
+    bool is_prepared;          /* startup_prepare has run */
+    bool is_open;              /* open_member has succeeded */
+    uint64_t flags_cluster_id; /* the IDs that a bootstrap would use; 0: the flags are invalid */
+    uint64_t flags_member_id;
+    bool had_data_dir;  /* before this start */
+    struct buf *error;  /* why the startup fails */
+    struct buf reason;  /* why it waits */
+    struct buf failure; /* of the database, or of the last restore or bootstrap */
+
+    /* The parsed --restore. */
+    struct backup_target target;
+    uint32_t timeline;   /* from --restore; 0: the newest */
+    struct buf settings; /* all settings that the plan depends on */
+
+    /* The repositories. */
+    bool has_restore_from;  /* the new members are those of --initial-cluster */
+    bool is_clone;          /* the source is not --backup-to, and its cluster may be running */
+    struct buf repo_newest; /* this and the next: see struct startup_details */
+    struct buf repo_detail;
+    uint64_t repo_refresh_ms; /* when they and facts.repo become outdated */
+    struct backup_fetch fetch;
+    struct backup_fetch destination; /* store is NULL unless a clone has --backup-to */
+    struct cms_key *key;             /* NULL: none, or not needed yet */
+    struct backup_timeline_info *timelines;
+    size_t timeline_count;
+    int64_t min_start_revision;                  /* above all timelines and reservations */
+    uint32_t destination_timeline;               /* highest number in the destination; 0: none */
+    bool is_writable;                            /* the write probe has succeeded */
+    struct backup_timeline_info end_at_download; /* at the start of the download */
+    struct backup_timeline_info last_end;        /* its current end, unchanged since last_end_ms */
+    uint64_t last_end_ms;
+    uint64_t listed_ms;
+
+    /* The staged member and its plan. */
+    bool is_staged;
+    bool is_resumed; /* this process has staged the member, or has checked it */
+    struct buf plan;
+    struct restore_barrier_status staged; /* borrows from `plan` */
+
+    /* With --join. */
+    bool is_restoring;      /* false: it waits to join */
+    uint64_t request_nonce; /* see restore_barrier_status */
+    unsigned failures;
+    uint64_t retry_at_ms;
+    struct buf backup_members; /* of an abandoned restore; polled while one of them responds */
+    uint64_t nonce;            /* see restore_barrier_status, also for `problem` */
+    struct buf problem;
+    struct buf refusal;      /* the problem of any machine, for cairnpb.Bootstrap/Start */
+    uint64_t request_end_ms; /* until then, a bootstrap request is pending */
+    bool is_bootstrap_logged;
+
+    struct startup_peer peers[BARRIER_MEMBERS_MAX];
+    size_t peer_count;
+    size_t requests_in_flight;
+    struct startup_live_peer live; /* the best informed of the running peers */
+
+    struct net_server *net; /* NULL: not listening */
+    /* has only cairnpb.Bootstrap, with --join; lets HTTP/2 clients reach the health handlers */
+    struct grpc_server *grpc;
+    bool is_net_stopped;
+    struct net_http_handler peer_handler;
+    struct peer_access access;
+    struct net_http_handler health_handlers[STARTUP_HEALTH_HANDLERS];
+    struct buf status; /* progress text for /readyz and gRPC errors */
+    uint64_t reported_ms;
+    uint64_t objects_done; /* download progress */
+    uint64_t objects_total;
+};
+
+/* Runs the loop until startup_wake. May return earlier, so callers check their condition
+ * again. */
+static inline void startup_wait(struct startup *st)
+{
+    st->options.wait.run(st->options.wait.arg);
+}
+
+/* Makes startup_wait return. */
+static inline void startup_wake(struct startup *st)
+{
+    st->options.wait.stop(st->options.wait.arg);
+}
+
+/* Runs the loop for `ms` milliseconds. */
+static inline void startup_pause(struct startup *st, uint64_t ms)
+{
+    st->options.wait.pause(st->options.wait.arg, ms);
+}
+
+/* Returns the repository that holds the reservations, which is the one that the next restore will
+ * read. */
+static inline struct backup_fetch *startup_reservation_repo(struct startup *st)
+{
+    return st->destination.store != NULL ? &st->destination : &st->fetch;
+}
+
+/* Returns 64 random bits. */
+static inline uint64_t startup_random(const struct startup *st)
+{
+    uint64_t n;
+    st->env->rand->ops->fill(st->env->rand, &n, sizeof(n));
+    return n;
+}
+
+/* Returns true if the staged member belongs to a new cluster and not to a restored one. */
+static inline bool startup_is_bootstrapping(const struct startup *st)
+{
+    return st->is_staged && st->staged.token.len > 0;
+}
+
+/* run.c */
+/* Publishes st->status. Returns false if the last report is too recent. */
+bool startup_status_report(struct startup *st, const char *prefix);
+
+/* observe.c */
+/* Parses the restore settings, opens the repositories and loads the staged plan, once the machine
+ * is known to have no data. */
+MUST_USE int startup_prepare(struct startup *st, bool has_plan);
+/* Updates the facts about the peers and the repository. Fails only if it cannot listen. */
+MUST_USE int startup_observe(struct startup *st);
+/* Reads the state of the repository, if that is due or `is_urgent`. Returns whether it did. */
+bool startup_repository_refresh(struct startup *st, bool is_urgent);
+/* Closes what startup_prepare has opened, if anything. */
+void startup_repositories_close(struct startup *st);
+
+/* resync.c */
+/* Tries to replace the database with another member's, and records the outcome in the result. */
+void startup_resync(struct startup *st);
+/* Adds to st->failure, the error of an unusable database, how a resync could still succeed. */
+void startup_resync_advise(struct startup *st);
+
+/* restore.c */
+/* The progress callback of st->fetch. */
+void startup_on_progress(void *arg, size_t done, size_t count);
+/* Listens and stages the backup. Returns as startup_staging_ended does. */
+MUST_USE int startup_restore(struct startup *st);
+/* Takes the result of staging a member. With --join a failure is retried later, and 0 returned. */
+MUST_USE int startup_staging_ended(struct startup *st, int err);
+/* Adopts the member that an earlier start has staged. Fails as startup_pin_check does. */
+MUST_USE int startup_plan_resume(struct startup *st);
+/* Collects the inputs of the barrier. The result points into `peers` and into the last poll. */
+struct restore_barrier startup_barrier_of(const struct startup *st,
+                                          struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX]);
+/* One poll at the barrier. Returns ERR_AGAIN, and fills the empty `reason`, to keep waiting.
+ * Returns 0 if the member may start, or is no longer staged. */
+MUST_USE int startup_restore_step(struct startup *st, struct buf *reason);
+/* Moves the staged member into place, unless data has appeared. */
+MUST_USE int startup_activate(struct startup *st);
+
+/* admission.c */
+/* Returns true, and configures the driver, if the leader admits the machine. Otherwise fills
+ * st->reason. */
+bool startup_admission_request(struct startup *st);
+
+/* bootstrap.c */
+/* Records a bootstrap request, which expires unless it is taken soon. */
+void startup_bootstrap_request(struct startup *st);
+/* Returns true once for each request. */
+bool startup_bootstrap_take_request(struct startup *st);
+/* Returns true if a peer has staged a new cluster, as of the last poll. */
+bool startup_bootstrap_is_proposed(const struct startup *st);
+/* Updates st->problem, st->refusal and the facts about a bootstrap from the last observation. */
+void startup_bootstrap_assess(struct startup *st, bool is_requested);
+/* Stages a new cluster. The reason for a failure is in st->error. */
+MUST_USE int startup_bootstrap_stage(struct startup *st);
+/* startup_restore_step for a new cluster. With ERR_AGAIN, the member may have been discarded. */
+MUST_USE int startup_bootstrap_step(struct startup *st, struct buf *error);
+
+/* stage.c */
+/* Sets st->plan and st->staged, for a member that is not staged yet. The reason for a failure is in
+ * st->error. */
+MUST_USE int startup_plan_set(struct startup *st, const struct restore_barrier_status *status);
+/* Builds the staged directory on the worker pool, and writes `origin`, which may be NULL, and
+ * st->plan. The reason for a failure is in st->error. */
+MUST_USE int startup_directory_build(struct startup *st, const struct restore_conf *conf,
+                                     const struct backup_origin *origin);
+/* Lists the repositories, and updates timelines, min_start_revision and destination_timeline. */
+MUST_USE int startup_list(struct startup *st, struct buf *error);
+/* Downloads the target, stages the member and sets is_staged. On failure nothing stays staged, and
+ * st->error has the reason. */
+MUST_USE int startup_stage(struct startup *st, struct backup_target target);
+/* Returns ERR_VERSION, with the reason in st->error, if the member's pinned compatibility version
+ * cannot run on the database `file`. */
+MUST_USE int startup_pin_check(struct startup *st, const char *file);
+/* restore_staging_begin, after the leftovers of failed starts are removed. */
+MUST_USE int startup_staging_begin(struct startup *st, char **out_file);
+/* Removes the staged directory, and the data directory if this start created it. */
+void startup_discard(struct startup *st);
+
+/* poll_peers.c */
+/* Polls every machine that --initial-cluster or the plan names, waits for all responses, and
+ * updates st->live and the facts about the peers. */
+void startup_poll_peers(struct startup *st);
+/* If no member runs, appends what each machine has answered. */
+void startup_peers_describe(const struct startup *st, struct buf *out);
+/* Sets the fields of `d` that describe peers. They borrow from the last poll and from `clusters`. */
+void startup_peers_details(const struct startup *st, struct buf *clusters,
+                           struct startup_details *d);
+/* Frees the results of the last poll. */
+void startup_peers_free(struct startup *st);
+
+/* handlers.c */
+/* Opens the member's listeners with the handlers of a waiting machine, unless they are open. Call startup_stop_listening
+ * even on failure. */
+MUST_USE int startup_listen(struct startup *st);
+/* Closes the listeners and waits until their ports are free. */
+void startup_stop_listening(struct startup *st);
+
+#endif

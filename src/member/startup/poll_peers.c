@@ -1,0 +1,261 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Polls the other machines. A restoring machine responds at /cairn/restore, and a running member at
+ * /members.
+ *
+ * Invariant: each peer completes a poll once, and the peer list does not change during a poll.
+ */
+#include <inttypes.h>
+
+#include "autopilot/protocol.h"
+#include "startup/internal.h"
+#include "membership/initial_cluster.h"
+#include "membership/cluster_query.h"
+#include "membership/peer_body.h"
+
+enum { POLL_TIMEOUT_MS = 2000 };
+
+/* ---- the peer list ---- */
+
+void startup_peers_free(struct startup *st)
+{
+    ensure(st->requests_in_flight == 0);
+    for (size_t i = 0; i < st->peer_count; i++) {
+        mem_free(st->peers[i].name);
+        strv_deinit(&st->peers[i].urls);
+        buf_deinit(&st->peers[i].body);
+        buf_deinit(&st->peers[i].failure);
+        buf_deinit(&st->peers[i].added_settings);
+    }
+    st->peer_count = 0;
+    st->live = (struct startup_live_peer){0};
+}
+
+static bool has_peer(const struct startup *st, const char *name)
+{
+    bool has = strcmp(name, st->member->name) == 0;
+    for (size_t i = 0; i < st->peer_count; i++) {
+        has = has || strcmp(name, st->peers[i].name) == 0;
+    }
+    return has;
+}
+
+static void peers_add(struct startup *st, const char *cluster, bool is_excluded)
+{
+    struct initial_cluster ic = {0};
+    struct buf ignored = BUF_INIT;
+    if (initial_cluster_parse(cluster, &ic, &ignored) == 0) {
+        for (size_t i = 0; i < ic.count && st->peer_count < BARRIER_MEMBERS_MAX; i++) {
+            if (!has_peer(st, ic.items[i].name) && ic.items[i].urls.count > 0) {
+                struct startup_peer *peer = &st->peers[st->peer_count++];
+                *peer = (struct startup_peer){.owner = st, .is_excluded = is_excluded};
+                peer->name = mem_strdup(ic.items[i].name);
+                strv_copy(&peer->urls, &ic.items[i].urls);
+            }
+        }
+    }
+    buf_deinit(&ignored);
+    initial_cluster_deinit(&ic);
+}
+
+/* ---- polling ---- */
+
+static void request_start(struct startup_peer *peer, const char *path,
+                          void (*on_response)(void *arg, const struct net_response *a))
+{
+    const struct net_request q = {
+        .env = peer->owner->env,
+        .tls = peer->owner->options.config->peer_dial_tls,
+        .urls = &peer->urls,
+        .method = "GET",
+        .path = path,
+        .url_timeout_ms = POLL_TIMEOUT_MS,
+        .accepts_any_status = true,
+        .on_response = on_response,
+        .arg = peer,
+    };
+    peer->request = net_request_start(&q);
+}
+
+static void poll_done(struct startup_peer *peer)
+{
+    ensure(peer->owner->requests_in_flight > 0);
+    if (--peer->owner->requests_in_flight == 0) {
+        startup_wake(peer->owner);
+    }
+}
+
+static void find_added_settings(struct startup_peer *peer, const struct membership *ms)
+{
+    const struct startup *st = peer->owner;
+    const struct member self = {.id = st->flags_member_id,
+                                .name = mem_strdup(st->member->name),
+                                .peer_urls = *st->options.peer_urls};
+    cluster_query_added_settings(ms, &self, &peer->added_settings);
+    if (peer->added_settings.len > 0) {
+        peer->live.added_settings = buf_cstr(&peer->added_settings);
+    }
+    mem_free(self.name);
+}
+
+static void on_members(void *arg, const struct net_response *a)
+{
+    struct startup_peer *peer = arg;
+    ensure(peer->state == BARRIER_PEER_UNREACHABLE);
+    struct membership ms;
+    if (a->err == 0 && a->status == 200 && a->cluster_id != 0 &&
+        member_list_parse(a->body, &ms) == 0) {
+        peer->state = BARRIER_PEER_RUNNING;
+        peer->live =
+            (struct startup_live_peer){.url = peer->urls.items[0], .cluster_id = a->cluster_id};
+        for (size_t i = 0; i < ms.count; i++) {
+            const struct member *m = &ms.members[i];
+            peer->live.is_serving = peer->live.is_serving || m->client_urls.count > 0;
+            if (member_has_any_peer_url(m, peer->owner->options.peer_urls)) {
+                peer->live.member_id = m->id;
+                peer->live.is_started = member_is_started(m);
+                peer->live.is_learner = m->is_learner;
+                peer->live.is_published = m->client_urls.count > 0;
+            }
+        }
+        find_added_settings(peer, &ms);
+        membership_deinit(&ms);
+    } else {
+        autopilot_failure_describe(a, &peer->failure);
+    }
+    poll_done(peer);
+}
+
+/* Accepts a status only with the expected name, because an address may lead back to this
+ * machine. */
+static void on_status(void *arg, const struct net_response *a)
+{
+    struct startup_peer *peer = arg;
+    ensure(peer->state == BARRIER_PEER_UNREACHABLE);
+    if (a->err != 0 || a->status == 403) {
+        peer->state = a->err != 0 ? BARRIER_PEER_UNREACHABLE : BARRIER_PEER_FORBIDDEN;
+        autopilot_failure_describe(a, &peer->failure);
+        poll_done(peer);
+        return;
+    }
+    if (a->status != 200 || a->body.len > BARRIER_STATUS_BYTES_MAX) {
+        request_start(peer, "/members", on_members);
+        return;
+    }
+    buf_append_slice(&peer->body, a->body);
+    if (restore_barrier_status_decode(buf_slice(&peer->body), &peer->status) == 0 &&
+        slice_equal_cstr(peer->status.name, peer->name)) {
+        peer->state = BARRIER_PEER_WAITING;
+    } else {
+        buf_append_cstr(&peer->failure, "a machine with another name responds there");
+    }
+    poll_done(peer);
+}
+
+/* Prefers a peer that has this machine as a member. */
+static void live_peer_choose(struct startup *st)
+{
+    struct startup_live_peer *best = &st->live;
+    for (size_t i = 0; i < st->peer_count; i++) {
+        const struct startup_live_peer *l = &st->peers[i].live;
+        bool is_better = (best->member_id == 0 && l->member_id != 0) ||
+                         (l->member_id != 0 && l->is_serving && !best->is_serving);
+        if (l->url != NULL && (best->url == NULL || is_better)) {
+            *best = *l;
+        }
+    }
+}
+
+static enum startup_standing standing_of(const struct startup *st)
+{
+    const struct startup_live_peer *l = &st->live;
+    if (l->member_id == 0 || l->added_settings != NULL) {
+        return l->member_id == 0 ? STARTUP_UNKNOWN : STARTUP_ADDED;
+    }
+    if (l->is_published || l->cluster_id != st->flags_cluster_id) {
+        return STARTUP_LOST_DISK;
+    }
+    return l->is_serving ? STARTUP_LATE_FOUNDER : STARTUP_FOUNDER;
+}
+
+static void facts_summarize(struct startup *st)
+{
+    struct startup_facts *f = &st->facts;
+    size_t empty = 0;
+    bool has_other_cluster = false;
+    f->is_plan_running = false;
+    for (size_t i = 0; i < st->peer_count; i++) {
+        const struct startup_live_peer *l = &st->peers[i].live;
+        empty += st->peers[i].state == BARRIER_PEER_WAITING;
+        has_other_cluster |= l->url != NULL && l->cluster_id != st->live.cluster_id;
+        f->is_plan_running |= l->url != NULL && l->cluster_id == st->staged.plan.cluster_id;
+    }
+    if (st->live.url != NULL) {
+        f->peers = has_other_cluster ? STARTUP_PEERS_SEVERAL_CLUSTERS : STARTUP_PEERS_RUNNING;
+    } else if (empty == st->peer_count && (empty > 0 || f->has_join_list)) {
+        f->peers = STARTUP_PEERS_ALL_EMPTY; /* a sole machine of --join may be bootstrapped */
+    } else {
+        f->peers = empty > 0 ? STARTUP_PEERS_SOME_EMPTY : STARTUP_PEERS_SILENT;
+    }
+    f->standing = standing_of(st);
+    f->has_name_in_cluster = st->live.is_started;
+}
+
+void startup_poll_peers(struct startup *st)
+{
+    struct buf members = BUF_INIT;
+    startup_peers_free(st);
+    if (st->is_staged) {
+        buf_append_slice(&members, st->staged.plan.members);
+        peers_add(st, buf_cstr(&members), false);
+    }
+    peers_add(st, st->member->initial_cluster, st->is_staged);
+    if (!st->is_staged && st->backup_members.len > 0) {
+        peers_add(st, buf_cstr(&st->backup_members), false);
+    }
+    buf_deinit(&members);
+    st->requests_in_flight = st->peer_count;
+    for (size_t i = 0; i < st->peer_count; i++) {
+        request_start(&st->peers[i], BARRIER_STATUS_PATH, on_status);
+    }
+    while (st->requests_in_flight > 0) {
+        startup_wait(st);
+    }
+    live_peer_choose(st);
+    facts_summarize(st);
+}
+
+/* ---- messages ---- */
+
+void startup_peers_describe(const struct startup *st, struct buf *out)
+{
+    if (st->live.url != NULL) {
+        return;
+    }
+    buf_append_cstr(out, "no member responds");
+    for (size_t i = 0; i < st->peer_count; i++) {
+        struct slice failure = buf_slice(&st->peers[i].failure);
+        buf_printf(out, "; %s (%s): ", st->peers[i].name, st->peers[i].urls.items[0]);
+        buf_append_slice(out, failure.len > 0 ? failure : SLICE_LIT("has no data either"));
+    }
+    buf_append_cstr(out, ". ");
+}
+
+void startup_peers_details(const struct startup *st, struct buf *clusters,
+                           struct startup_details *d)
+{
+    const struct startup_live_peer *live = &st->live;
+    d->peer_url = live->url;
+    d->added_settings = live->added_settings;
+    for (size_t i = 0; i < st->peer_count; i++) {
+        const struct startup_peer *p = &st->peers[i];
+        if (d->peer_url == NULL && p->state == BARRIER_PEER_WAITING) {
+            d->peer_url = p->urls.items[0];
+        }
+        if (clusters->len == 0 && p->live.url != NULL && p->live.cluster_id != live->cluster_id) {
+            buf_printf(clusters, "%s to %" PRIx64 " and %s to %" PRIx64, live->url,
+                       live->cluster_id, p->live.url, p->live.cluster_id);
+        }
+    }
+    d->clusters = buf_cstr(clusters);
+}

@@ -1,0 +1,254 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The loop of the startup. Each iteration collects the facts, asks startup_decide and performs one
+ * action.
+ *
+ * Invariant: the disk is inspected after each observation, because polls take seconds and a volume
+ * may be mounted meanwhile.
+ */
+#include "base/log.h"
+#include "driver/resync_marker.h"
+#include "startup/internal.h"
+
+enum { REPORT_PERIOD_MS = 10000 };
+
+/* ---- waiting ---- */
+
+bool startup_status_report(struct startup *st, const char *prefix)
+{
+    uint64_t now = env_mono_ms(st->env);
+    if (st->reported_ms != 0 && now - st->reported_ms < REPORT_PERIOD_MS) {
+        return false;
+    }
+    st->reported_ms = now;
+    if (st->options.on_status != NULL) {
+        struct buf text = BUF_INIT;
+        buf_printf(&text, "%s%s", prefix, buf_cstr(&st->status));
+        st->options.on_status(st->options.arg, buf_cstr(&text));
+        buf_deinit(&text);
+    }
+    return true;
+}
+
+/* Publishes st->reason, and pauses until the next poll. */
+static int keep_waiting(struct startup *st)
+{
+    if (st->options.is_canceled != NULL && st->options.is_canceled(st->options.arg)) {
+        buf_append_cstr(st->error, "the start was canceled");
+        return ERR_CLOSED;
+    }
+    st->is_restoring = st->is_staged && !startup_is_bootstrapping(st);
+    if (!st->is_restoring && !slice_equal(buf_slice(&st->reason), buf_slice(&st->status))) {
+        st->reported_ms = 0;
+    }
+    buf_clear(&st->status);
+    buf_append_slice(&st->status, buf_slice(&st->reason));
+    const char *reason = buf_cstr(&st->status);
+    if (st->is_restoring && startup_status_report(st, "restored, waiting to start: ")) {
+        log_warn("restored data is ready; waiting to start", LOG_STR("reason", reason));
+    } else if (!st->is_restoring && startup_status_report(st, "waiting to join: ")) {
+        log_warn("this machine has no data and waits to join its cluster",
+                 LOG_STR("reason", reason));
+    }
+    startup_pause(st, STARTUP_POLL_PERIOD_MS);
+    return 0;
+}
+
+/* ---- facts ---- */
+
+/* Data that was seen or installed counts from then on. If it vanishes, the driver fails. */
+static int disk_inspect(struct startup *st)
+{
+    struct startup_facts *f = &st->facts;
+    if (st->result->has_data) {
+        return 0;
+    }
+    f->state = startup_inspect(&st->staging);
+    st->result->has_data = startup_has_data(f->state);
+    if (st->result->has_data && st->is_prepared) {
+        log_warn("the member's data has appeared, probably because its volume was mounted; "
+                 "starting with it");
+        st->is_staged = false;
+    }
+    if (st->result->has_data || f->has_standby_source) {
+        return 0;
+    }
+    int err = st->is_prepared ? 0 : startup_prepare(st, f->state == STARTUP_STAGED);
+    f->state = st->is_staged ? STARTUP_STAGED : STARTUP_EMPTY;
+    return err;
+}
+
+static int facts_update(struct startup *st)
+{
+    struct startup_facts *f = &st->facts;
+    int err = disk_inspect(st);
+    if (st->result->has_data && f->database != STARTUP_DATABASE_UNUSABLE) {
+        bool is_marked =
+            resync_marker_get(st->env->disk, st->member->data_dir) != RESYNC_MARKER_NONE;
+        f->database = is_marked ? STARTUP_DATABASE_MARKED : STARTUP_DATABASE_UNTRIED;
+    }
+    f->is_bootstrap_plan = startup_is_bootstrapping(st);
+    f->has_failed = env_mono_ms(st->env) < st->retry_at_ms;
+    return err;
+}
+
+static void explain(struct startup *st, enum startup_row row, struct buf *out)
+{
+    struct buf urls = BUF_INIT, clusters = BUF_INIT;
+    strv_join(&urls, st->options.peer_urls, ",");
+    struct startup_details d = {.name = st->member->name,
+                                .peer_urls = buf_cstr(&urls),
+                                .data_dir = st->member->data_dir,
+                                .repo_url = st->fetch.store == NULL ? "" : st->fetch.store->url,
+                                .repo_detail = buf_cstr(&st->repo_detail),
+                                .newest = buf_cstr(&st->repo_newest),
+                                .failure = buf_cstr(&st->failure)};
+    startup_peers_details(st, &clusters, &d);
+    startup_explain(row, &st->facts, &d, out);
+    buf_deinit(&urls);
+    buf_deinit(&clusters);
+}
+
+/* ---- actions ---- */
+
+static int member_open(struct startup *st)
+{
+    struct buf cause = BUF_INIT;
+    startup_stop_listening(st);
+    if (restore_staging_clear(&st->staging, &cause) != 0) {
+        log_warn("cannot remove the files of an earlier restore",
+                 LOG_STR("error", buf_cstr(&cause)));
+    }
+    buf_clear(&cause);
+    st->options.config->driver.must_exist = st->result->has_data;
+    int err = st->options.open_member(st->options.arg, &cause);
+    st->is_open = err == 0;
+    if (err == ERR_DATABASE && st->result->has_data) {
+        st->facts.database = STARTUP_DATABASE_UNUSABLE;
+        buf_clear(&st->failure);
+        buf_append_slice(&st->failure, buf_slice(&cause));
+        err = 0;
+    } else {
+        buf_append_slice(st->error, buf_slice(&cause));
+    }
+    buf_deinit(&cause);
+    return err;
+}
+
+static int standby_open(struct startup *st)
+{
+    bool has_data = st->result->has_data;
+    startup_stop_listening(st);
+    int err = has_data ? 0 : startup_leftovers_remove(&st->staging, st->error);
+    err = err != 0 ? err : st->options.open_standby(st->options.arg, has_data, st->error);
+    st->facts.state = STARTUP_STANDBY;
+    st->facts.is_standby_open = st->result->has_data = true;
+    return err;
+}
+
+static int admission_request(struct startup *st)
+{
+    return startup_admission_request(st) ? member_open(st) : keep_waiting(st);
+}
+
+static int barrier_await(struct startup *st)
+{
+    int err = st->is_resumed ? 0 : startup_plan_resume(st);
+    err = err != 0 ? err : startup_listen(st);
+    if (err == 0) {
+        (void)startup_bootstrap_take_request(st); /* it has had its effect */
+        err = startup_is_bootstrapping(st) ? startup_bootstrap_step(st, &st->reason)
+                                           : startup_restore_step(st, &st->reason);
+    }
+    if (err == ERR_AGAIN) {
+        return keep_waiting(st);
+    }
+    return err == 0 && st->is_staged ? startup_activate(st) : err;
+}
+
+static int perform(struct startup *st, enum startup_row row)
+{
+    switch (startup_action_of(row)) {
+    case STARTUP_OBSERVE: return startup_observe(st);
+    case STARTUP_START:
+    case STARTUP_CREATE: return member_open(st);
+    case STARTUP_JOIN:
+        if (st->facts.has_failed) {
+            log_info("the cluster is still running and expects this member; joining it instead of "
+                     "restoring the backup");
+        }
+        return member_open(st);
+    case STARTUP_RESYNC: startup_resync(st); return 0;
+    case STARTUP_OPEN_STANDBY:
+    case STARTUP_SEED: return standby_open(st);
+    case STARTUP_REQUEST_ADMISSION: return admission_request(st);
+    case STARTUP_BOOTSTRAP: return startup_staging_ended(st, startup_bootstrap_stage(st));
+    case STARTUP_RESTORE: return startup_restore(st);
+    case STARTUP_AWAIT_BARRIER: return barrier_await(st);
+    case STARTUP_IGNORE_PLAN: st->is_staged = false; return 0;
+    case STARTUP_WAIT:
+        startup_peers_describe(st, &st->reason);
+        explain(st, row, &st->reason);
+        return keep_waiting(st);
+    case STARTUP_REFUSE: break;
+    }
+    bool is_database = row == STARTUP_ROW_DATABASE_UNUSABLE;
+    if (is_database) {
+        startup_resync_advise(st);
+    }
+    explain(st, row, st->error);
+    return is_database ? ERR_DATABASE : ERR_EXISTS;
+}
+
+/* ---- the loop ---- */
+
+struct restore_staging startup_directories(const struct node_config *config)
+{
+    return (struct restore_staging){.disk = config->env->disk,
+                                    .append_errno =
+                                        config->host == NULL ? NULL : config->host->append_errno,
+                                    .data_dir = config->driver.data_dir,
+                                    .wal_dir = config->driver.wal_dir};
+}
+
+static void destroy(struct startup *st)
+{
+    struct buf *texts[] = {&st->settings,    &st->plan,           &st->status,  &st->repo_newest,
+                           &st->repo_detail, &st->backup_members, &st->failure, &st->problem,
+                           &st->refusal,     &st->reason};
+    startup_stop_listening(st);
+    startup_peers_free(st);
+    startup_repositories_close(st);
+    for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
+        buf_deinit(texts[i]);
+    }
+    mem_free(st);
+}
+
+int startup_run(const struct startup_options *options, struct startup_result *out,
+                struct buf *error)
+{
+    const struct node_config *config = options->config;
+    struct startup *st = mem_zalloc(sizeof(*st));
+    st->options = *options;
+    st->env = config->env;
+    st->member = &config->driver;
+    st->staging = startup_directories(config);
+    st->result = out;
+    st->error = error;
+    st->facts =
+        (struct startup_facts){.has_join_list = config->has_join_list,
+                               .is_existing_cluster = config->driver.is_existing_cluster,
+                               .has_standby_source = options->has_standby_source,
+                               .may_resync = options->repairs && !config->driver.force_new_cluster};
+    *out = (struct startup_result){0};
+    int err = 0;
+    while (!st->is_open && err == 0 && (err = facts_update(st)) == 0) {
+        enum startup_row row = startup_decide(&st->facts);
+        buf_clear(&st->reason);
+        err = perform(st, row);
+        st->facts.is_observed = row == STARTUP_ROW_OBSERVE;
+    }
+    destroy(st);
+    return err;
+}

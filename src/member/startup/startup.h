@@ -1,0 +1,80 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Takes a machine from its disk and its settings to an open member: inspects the disk (inspect.h),
+ * decides (decide.h) and performs the result, in one loop. The server and the simulator both use it.
+ *
+ * Invariants:
+ * - I1: A member with intact data starts without waiting for a peer or a repository.
+ * - I2: A staged restore is activated only after its reservation is written
+ *   (backup/recovery/reservation.c), unless the operator chose the start revision. A restore that
+ *   fails or is still waiting reserves nothing.
+ * - I3: A failed start leaves nothing behind that changes the next decision.
+ *
+ * See docs/internals/startup.md; test/crash/startup_crash.c.
+ */
+#ifndef STARTUP_STARTUP_H
+#define STARTUP_STARTUP_H
+
+#include "backup/recovery/fetch.h"
+#include "node/node.h"
+#include "startup/inspect.h"
+
+/* What the startup has done so far. */
+struct startup_result {
+    bool has_data;          /* false: this is the member's first start */
+    bool is_restored;       /* or bootstrapped */
+    uint64_t cluster_id;    /* this and the next two: if is_restored */
+    int64_t revision;       /* of the recovery point */
+    int64_t start_revision; /* first revision of the restored cluster */
+    bool is_resynced;       /* another member's database has replaced this one's */
+    int resync_err;         /* why that has failed; or 0 */
+};
+
+/* All pointers are borrowed for the call. Unset strings are "". */
+struct startup_options {
+    struct node_config *config;   /* the startup sets the fields of the driver that it determines */
+    const struct strv *peer_urls; /* --initial-advertise-peer-urls */
+    struct env_wait wait;
+
+    const char *restore;      /* --restore */
+    const char *restore_from; /* --restore-from */
+    const char *without;      /* --restore-without */
+    const char *key_file;     /* --restore-key-file */
+    uint64_t abandon;         /* --restore-abandon */
+    int64_t start_revision;   /* --restore-start-revision */
+    bool allows_plaintext;    /* --restore-allow-plaintext */
+    bool allows_unauthenticated;
+    bool repairs;            /* --repair */
+    bool has_standby_source; /* --standby-of */
+
+    /* Opens the member with `config`. After ERR_DATABASE it may be called once more. */
+    int (*open_member)(void *arg, struct buf *error);
+    /* Completes a switch and calls standby_open, which seeds the directory unless it `has_data`. */
+    int (*open_standby)(void *arg, bool has_data, struct buf *error);
+    /* The remaining fields may be NULL. on_status reports progress. is_canceled is polled while the
+     * machine waits; true ends the call and keeps the staged directory. */
+    void (*on_status)(void *arg, const char *text);
+    bool (*is_canceled)(void *arg);
+    int (*disk_free)(const char *path, uint64_t *out_bytes); /* as in struct backup_fetch */
+    /* For simulations: true acts like a call of cairnpb.Bootstrap/Start; `store` replaces
+     * --backup-to. */
+    bool (*is_bootstrap_requested)(void *arg);
+    struct objstore *store;
+    void *arg;
+};
+
+/* Returns the directories of a member with this configuration. They borrow from it. */
+struct restore_staging startup_directories(const struct node_config *config);
+
+/* Runs the startup, and keeps *out current, also during the callbacks. A machine without data may
+ * wait for its peers without a time limit.
+ *
+ * Returns 0 when open_member has succeeded. Otherwise: ERR_EXISTS for a refusal, ERR_CLOSED if
+ * canceled, ERR_INVALID for a bad setting, or the error of a callback, the repository, the disk or
+ * a listener. `error` describes the remedy.
+ *
+ * Thread: main, outside any callback. The call runs the event loop. */
+MUST_USE int startup_run(const struct startup_options *options, struct startup_result *out,
+                         struct buf *error);
+
+#endif

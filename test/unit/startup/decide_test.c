@@ -1,0 +1,251 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Tests of the startup decision: a golden script with every row, and the invariants on all inputs.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "script.h"
+#include "startup/decide.h"
+
+/* ---- the golden script ---- */
+
+static const char *const actions[] = {
+    [STARTUP_OBSERVE] = "read the repository and poll the peers",
+    [STARTUP_START] = "start",
+    [STARTUP_RESYNC] = "resync",
+    [STARTUP_OPEN_STANDBY] = "start as a standby",
+    [STARTUP_SEED] = "seed",
+    [STARTUP_CREATE] = "create, after etcd's checks",
+    [STARTUP_JOIN] = "join, after etcd's checks",
+    [STARTUP_REQUEST_ADMISSION] = "join, once the leader admits it",
+    [STARTUP_BOOTSTRAP] = "create, together with the others",
+    [STARTUP_RESTORE] = "restore",
+    [STARTUP_AWAIT_BARRIER] = "wait at the restore barrier",
+    [STARTUP_IGNORE_PLAN] = "decide as for an empty machine",
+    [STARTUP_WAIT] = "wait",
+    [STARTUP_REFUSE] = "refuse",
+};
+
+/* Returns the position of the argument's value in `words`, or 0 if the argument is absent. */
+static unsigned choice(const struct script_cmd *cmd, const char *key, const char *words)
+{
+    const char *value = script_value(cmd, key);
+    unsigned n = 0;
+    for (const char *at = words; value != NULL; n++) {
+        size_t len = strcspn(at, " ");
+        if (slice_equal_cstr(slice_make(at, len), value)) {
+            break;
+        }
+        if (at[len] == '\0') {
+            script_fail(cmd, "%s must be one of: %s", key, words);
+        }
+        at += len + 1;
+    }
+    return n;
+}
+
+static void on_decide(void *is_listed, const struct script_cmd *cmd, struct buf *out)
+{
+    static const struct startup_details details = {.name = "m1",
+                                                   .peer_urls = "http://m1:2380",
+                                                   .data_dir = "DIR",
+                                                   .repo_url = "REPOSITORY",
+                                                   .repo_detail = "DETAIL",
+                                                   .newest = "revision 7",
+                                                   .peer_url = "http://m2:2380",
+                                                   .added_settings = "m1=...,m2=...",
+                                                   .clusters = "CLUSTERS",
+                                                   .failure = "FAILURE"};
+    const struct startup_facts f = {
+        .mode = choice(cmd, "restore", "refuse none latest"),
+        .has_join_list = script_has(cmd, "join"),
+        .is_existing_cluster = script_has(cmd, "join") || script_has(cmd, "existing"),
+        .has_repository = !script_has(cmd, "no-repository"),
+        .has_standby_source = script_has(cmd, "standby-of"),
+        .state = choice(cmd, "disk", "empty staged member standby wal database"),
+        .database = choice(cmd, "database", "untried marked unusable"),
+        .may_resync = !script_has(cmd, "no-resync"),
+        .is_bootstrap_plan = script_has(cmd, "bootstrap-plan"),
+        .is_plan_current = !script_has(cmd, "other-settings"),
+        .has_failed = script_has(cmd, "failed"),
+        .is_observed = script_has(cmd, "repo") || script_has(cmd, "peers"),
+        .is_plan_running = script_has(cmd, "plan-running"),
+        .repo = choice(cmd, "repo", "empty backup unreachable unusable"),
+        .peers = choice(cmd, "peers", "silent some-empty all-empty running several-clusters"),
+        .standing = choice(cmd, "standing", "unknown added founder late-founder lost-disk"),
+        .has_name_in_cluster = script_has(cmd, "named"),
+        .is_bootstrap_wanted = script_has(cmd, "requested"),
+        .is_bootstrap_opposed = script_has(cmd, "opposed"),
+    };
+    enum startup_row row = startup_decide(&f);
+    ((bool *)is_listed)[row] = true;
+    buf_printf(out, "%s\n", actions[startup_action_of(row)]);
+    size_t len = out->len;
+    startup_explain(row, &f, &details, out);
+    buf_append_cstr(out, out->len > len ? "\n" : "");
+}
+
+static void on_command(void *arg, const struct script_cmd *cmd, struct buf *out)
+{
+    static const struct script_command table[] = {
+        {"decide", 0,
+         "restore join existing no-repository standby-of disk database no-resync bootstrap-plan "
+         "other-settings failed plan-running repo peers standing named requested opposed",
+         on_decide},
+        {0}};
+    script_dispatch(table, arg, cmd, out);
+}
+
+static void the_script_lists_every_row(void **state)
+{
+    (void)state;
+    bool is_listed[STARTUP_ROW_COUNT] = {0};
+    assert_int_equal(
+        script_run(SOURCE_ROOT "/test/data/startup/decision.txt", true, on_command, is_listed), 0);
+    for (int row = 0; row < STARTUP_ROW_COUNT; row++) {
+        if (!is_listed[row]) {
+            fail_msg("row %d of rows.def is not in the script", row + 1);
+        }
+    }
+}
+
+/* ---- all inputs ---- */
+
+/* Returns the invariant that a machine without data violates by taking `action`, or NULL. */
+static const char *violation_without_data(const struct startup_facts *f, enum startup_action action)
+{
+    bool is_running = f->peers >= STARTUP_PEERS_RUNNING;
+    bool is_repo_empty = f->is_observed && f->repo == STARTUP_REPO_EMPTY;
+    /* With etcd's settings alone, or with --restore=none, the flags are the administrator's word. */
+    bool is_waived =
+        f->mode == STARTUP_MODE_NONE || (f->mode == STARTUP_MODE_REFUSE && !f->has_repository);
+    if (f->has_standby_source != (action == STARTUP_SEED)) {
+        return "an empty standby is seeded, and nothing else is";
+    }
+    switch ((int)action) {
+    case STARTUP_CREATE:
+        return f->has_join_list || f->is_existing_cluster ? "it creates although it is set to join"
+               : is_waived                                ? NULL
+               : !is_repo_empty || f->mode == STARTUP_MODE_RESTORE ? "it creates beside a backup"
+               : !is_running && f->peers != STARTUP_PEERS_SILENT   ? "it creates beside a restore"
+                                                                   : NULL;
+    case STARTUP_BOOTSTRAP:
+        return f->has_join_list && is_repo_empty && f->peers == STARTUP_PEERS_ALL_EMPTY &&
+                       f->is_bootstrap_wanted && !f->is_bootstrap_opposed
+                   ? NULL
+                   : "it bootstraps beside a backup or a member, or without a request";
+    case STARTUP_JOIN:
+        return f->has_join_list ? "it joins without an admission"
+               : f->is_existing_cluster ||
+                       (f->is_observed && is_running && f->standing == STARTUP_LATE_FOUNDER)
+                   ? NULL
+                   : "it uses the flags of a new cluster that does not serve";
+    case STARTUP_RESTORE:
+        return f->mode == STARTUP_MODE_RESTORE && f->is_observed && !is_running && !f->has_failed &&
+                       f->repo == STARTUP_REPO_HAS_BACKUP
+                   ? NULL
+                   : "it restores unasked, or beside a running member";
+    case STARTUP_REQUEST_ADMISSION:
+        return f->has_join_list && f->is_observed && f->peers == STARTUP_PEERS_RUNNING
+                   ? NULL
+                   : "it asks for admission without exactly one running cluster";
+    case STARTUP_AWAIT_BARRIER:
+    case STARTUP_IGNORE_PLAN: return f->state == STARTUP_STAGED ? NULL : "it has no plan";
+    case STARTUP_OBSERVE: return f->is_observed ? "it observes for ever" : NULL;
+    case STARTUP_WAIT: return f->has_join_list ? NULL : "it waits without --join";
+    case STARTUP_REFUSE: return f->has_join_list ? "it exits although it could join later" : NULL;
+    case STARTUP_SEED: return NULL;
+    default: return "it opens data that it does not have";
+    }
+}
+
+static const char *violation_with_data(const struct startup_facts *f, enum startup_action action)
+{
+    bool is_standby = f->state == STARTUP_STANDBY;
+    bool is_misplaced = f->has_standby_source && !is_standby;
+    switch ((int)action) {
+    case STARTUP_START:
+        return is_misplaced || (is_standby && !f->is_standby_open) ? "it mistakes its role"
+               : f->database == STARTUP_DATABASE_UNUSABLE          ? "it opens for ever"
+                                                                   : NULL;
+    case STARTUP_OPEN_STANDBY: return is_standby && !f->is_standby_open ? NULL : "it is no standby";
+    case STARTUP_RESYNC:
+        return f->may_resync && f->database != STARTUP_DATABASE_UNTRIED
+                   ? NULL
+                   : "it replaces a database without evidence or permission";
+    case STARTUP_REFUSE:
+        return is_misplaced || f->database == STARTUP_DATABASE_UNUSABLE ? NULL
+                                                                        : "it refuses intact data";
+    default: return "it waits for others, or replaces its data";
+    }
+}
+
+/* Takes one digit with `count` values from the number *n. */
+static unsigned digit(uint32_t *n, unsigned count)
+{
+    unsigned d = *n % count;
+    *n /= count;
+    return d;
+}
+
+/* Each of these two sets its fields to combination `n`, and returns false after the last one. */
+static bool local_facts_set(uint32_t n, struct startup_facts *f)
+{
+    f->mode = digit(&n, STARTUP_MODE_RESTORE + 1);
+    f->state = digit(&n, STARTUP_DATABASE_ONLY + 1);
+    f->database = digit(&n, STARTUP_DATABASE_UNUSABLE + 1);
+    bool *flags[] = {&f->has_join_list,      &f->is_existing_cluster, &f->has_repository,
+                     &f->has_standby_source, &f->may_resync,          &f->is_standby_open,
+                     &f->is_bootstrap_plan,  &f->is_plan_current,     &f->has_failed};
+    for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
+        *flags[i] = digit(&n, 2);
+    }
+    return n == 0;
+}
+
+static bool observed_facts_set(uint32_t n, struct startup_facts *f)
+{
+    f->repo = digit(&n, STARTUP_REPO_UNUSABLE + 1);
+    f->peers = digit(&n, STARTUP_PEERS_SEVERAL_CLUSTERS + 1);
+    f->standing = digit(&n, STARTUP_LOST_DISK + 1);
+    f->is_observed = digit(&n, 2);
+    f->is_plan_running = digit(&n, 2);
+    f->has_name_in_cluster = digit(&n, 2);
+    f->is_bootstrap_wanted = digit(&n, 2);
+    f->is_bootstrap_opposed = digit(&n, 2);
+    return n == 0;
+}
+
+static void invariants_hold_for_all_inputs(void **state)
+{
+    (void)state;
+    struct startup_facts f = {0};
+    uint64_t count = 0;
+    for (uint32_t local = 0; local_facts_set(local, &f); local++) {
+        for (uint32_t observed = 0; observed_facts_set(observed, &f); observed++, count++) {
+            enum startup_row row = startup_decide(&f);
+            const char *violation = startup_has_data(f.state)
+                                        ? violation_with_data(&f, startup_action_of(row))
+                                        : violation_without_data(&f, startup_action_of(row));
+            if (violation != NULL) {
+                fail_msg("inputs %u and %u, row %d: %s", local, observed, row + 1, violation);
+            }
+        }
+    }
+    print_message("%llu inputs\n", (unsigned long long)count);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_script_lists_every_row),
+        cmocka_unit_test(invariants_hold_for_all_inputs),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
