@@ -179,7 +179,11 @@ static void start_cluster(struct run *r)
         slot_start(&r->slots[i]);
     }
     bool has_started = run_until(r, is_up, RUN_START_MS);
-    /* The administrator adds --join to the settings of the running cluster. */
+    /* The administrator adds --join to the settings of the running cluster. By then all members know
+     * the first backup timeline. If its only witness were wiped, the next one would be unrelated. */
+    if (r->o.has_join_list) {
+        run_for(r, RUN_FIRST_BACKUP_MS);
+    }
     for (unsigned i = 0; r->o.has_join_list && has_started && i < r->o.members; i++) {
         r->slots[i].has_join_list = true;
         slot_crash(&r->slots[i], false, 0);

@@ -47,6 +47,7 @@ enum {
     RUN_HASH_STEPS = 1000,
     RUN_CHECK_STEPS = 4000, /* steps between two full invariant checks of a member */
     RUN_START_MS = 120000,
+    RUN_FIRST_BACKUP_MS = 20000,
     RUN_FINAL_PUTS = 3,   /* attempts per member */
     RUN_HEAL_MS = 180000, /* liveness deadline after the last fault */
     RUN_SETTLE_MS = 120000,

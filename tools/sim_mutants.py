@@ -191,7 +191,7 @@ MUTANTS = [
        'if (now_ms >= lease->expiry_ms && lease->ttl_s == 0) {\n        return ERR_AGAIN;')]),
     ('lease-renewed-by-old-leader', '* a leader that was paused renews leases without confirming its quorum',
      'core/lease',
-     [('src/member/core/lease.c', 'is_from_peer || c->now_ms >= c->leases.confirm_until_ms', 'is_from_peer || c->now_ms > 0')]),
+     [('src/member/core/lease.c', 'is_confirmed = c->now_ms >= c->leases.confirm_until_ms', 'is_confirmed = c->now_ms > 0')]),
     ('lease-keeps-key', '* a key that is put without a lease stays attached to its old lease',
      'leases-leader-changes',
      [('src/store/mvcc/write.c', 'if (from != 0 && from != s->revoking_lease) {',

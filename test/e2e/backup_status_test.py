@@ -6,7 +6,6 @@ import base64
 import contextlib
 import json
 import os
-import pathlib
 import re
 import select
 import shutil
@@ -18,7 +17,7 @@ import urllib.request
 import pytest
 
 from backups import Writer, cluster, newest
-from cairn_test import HANG_S, OUTER_ENV, Skip, until
+from cairn_test import HANG_S, until
 from cluster import Cluster, Member
 from tiny_s3 import KEYS, TinyS3
 

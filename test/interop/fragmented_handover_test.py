@@ -17,7 +17,6 @@ import time
 import pytest
 
 import reference
-from cairn_test import OUTER_ENV, Skip
 from grpc_client import Client
 
 OPS = int(os.environ.get('CHURN_OPS', '6000'))

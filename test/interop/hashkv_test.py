@@ -3,7 +3,7 @@
 import pytest
 
 import reference
-from cairn_test import OUTER_ENV, Skip, until
+from cairn_test import until
 from cluster import Cluster
 from failover import make_leader
 

@@ -5,7 +5,7 @@ import json
 
 import pytest
 
-from cairn_test import OUTER_ENV, Skip, free_port, until
+from cairn_test import free_port, until
 from cluster import Cluster, Member
 from grpc_client import Client
 from lost_quorum import files_of, recover

@@ -5,7 +5,6 @@ The same etcd version must be able to restore the recovered snapshot file.
 """
 
 import reference
-from cairn_test import OUTER_ENV, Skip
 from cluster import Cluster
 from lost_quorum import lose, recover, restore
 

@@ -6,7 +6,7 @@ import pathlib
 import threading
 
 from backups import key_pair
-from cairn_test import HANG_S, OUTER_ENV, Skip, until
+from cairn_test import HANG_S
 from cluster import Cluster
 
 

@@ -8,7 +8,6 @@
 #include "membership/cluster_query.h"
 #include "startup/decide.h"
 
-#define NO_DATA "this machine has no data"
 #define NO_POINT "{repo_url} has no usable recovery point although it "
 #define CHECK_KEYS "Check the URL and the keys with `cairnutl backup ls`"
 
@@ -18,7 +17,8 @@ static const char *const messages[STARTUP_ROW_COUNT] = {
         "cannot start the standby: {data_dir} holds the data of a member that is not a standby, "
         "and is never replaced. Set --data-dir to an empty directory",
     [STARTUP_ROW_LOST_DISK] =
-        "the cluster is still running ({peer_url} responds), but " NO_DATA ". Replace this member "
+        "the cluster is still running ({peer_url} responds), but this machine has no data. Replace "
+        "this member "
         "instead of restoring: run `cairnctl member replace {name}` against the other members and "
         "follow its instructions. If the other members have lost quorum, see "
         "docs/how-to/recover-from-quorum-loss.md",
@@ -29,22 +29,26 @@ static const char *const messages[STARTUP_ROW_COUNT] = {
     [STARTUP_ROW_PEER_RESTORES] =
         "{peer_url} is restoring this cluster from a backup, but on this machine {repo_url} is "
         "empty. Check that the file system is mounted, and set the same CAIRN_RESTORE here",
-    [STARTUP_ROW_BACKUP_EXISTS] = NO_DATA
-    ", no other member responds, and {repo_url} contains a backup up to {newest}. "
-    "{join_advice}If any member still has its disk, start or recover that member instead. To "
-    "restore the backup, set CAIRN_RESTORE=latest on every machine. To create a new cluster, "
-    "set CAIRN_BACKUP_TO to a different repository",
-    [STARTUP_ROW_REPO_EMPTY] = NO_DATA
-    " and is set to restore a backup, but {repo_url} is empty. Check that the file "
-    "system is mounted and the URL is correct. To create a new cluster, start once with "
-    "CAIRN_RESTORE=refuse and without CAIRN_RESTORE_FROM",
-    [STARTUP_ROW_REPO_UNREACHABLE] = NO_DATA
-    ", no other member responds, and the backup repository cannot be read: "
-    "{repo_detail}. {join_advice}Fix access to the repository. To create a new cluster without "
-    "this check, start once with CAIRN_RESTORE=none",
+    [STARTUP_ROW_BACKUP_EXISTS] =
+        "this machine has no data, no other member responds, and {repo_url} contains a backup up "
+        "to {newest}. "
+        "{join_advice}If any member still has its disk, start or recover that member instead. To "
+        "restore the backup, set CAIRN_RESTORE=latest on every machine. To create a new cluster, "
+        "set CAIRN_BACKUP_TO to a different repository",
+    [STARTUP_ROW_REPO_EMPTY] =
+        "this machine has no data and is set to restore a backup, but {repo_url} is empty. Check "
+        "that the file "
+        "system is mounted and the URL is correct. To create a new cluster, start once with "
+        "CAIRN_RESTORE=refuse and without CAIRN_RESTORE_FROM",
+    [STARTUP_ROW_REPO_UNREACHABLE] =
+        "this machine has no data, no other member responds, and the backup repository cannot be "
+        "read: "
+        "{repo_detail}. {join_advice}Fix access to the repository. To create a new cluster without "
+        "this check, start once with CAIRN_RESTORE=none",
     [STARTUP_ROW_REPO_UNUSABLE] =
-        NO_DATA ", and " NO_POINT "is not empty (it contains {repo_detail}). " CHECK_KEYS
-                ". To create a new cluster anyway, start once with CAIRN_RESTORE=none",
+        "this machine has no data, and " NO_POINT
+        "is not empty (it contains {repo_detail}). " CHECK_KEYS
+        ". To create a new cluster anyway, start once with CAIRN_RESTORE=none",
     [STARTUP_ROW_RESTORE_ABANDONED] = "{failure}",
     [STARTUP_ROW_WAIT_SEVERAL_CLUSTERS] = "the listed machines belong to different clusters: "
                                           "{clusters}. Correct --join, or stop the wrong member",

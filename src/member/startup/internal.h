@@ -195,9 +195,9 @@ MUST_USE int startup_plan_resume(struct startup *st);
 /* Collects the inputs of the barrier. The result points into `peers` and into the last poll. */
 struct restore_barrier startup_barrier_of(const struct startup *st,
                                           struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX]);
-/* One poll at the barrier. Returns ERR_AGAIN, and fills the empty `reason`, to keep waiting.
+/* One poll at the barrier. Returns ERR_AGAIN, and fills the empty `error`, to keep waiting.
  * Returns 0 if the member may start, or is no longer staged. */
-MUST_USE int startup_restore_step(struct startup *st, struct buf *reason);
+MUST_USE int startup_restore_step(struct startup *st, struct buf *error);
 /* Moves the staged member into place, unless data has appeared. */
 MUST_USE int startup_activate(struct startup *st);
 

@@ -272,9 +272,9 @@ static int barrier_step(struct startup *st, struct buf *error)
     return can_rebuild ? reconcile(st, &r, error) : ERR_AGAIN;
 }
 
-int startup_restore_step(struct startup *st, struct buf *reason)
+int startup_restore_step(struct startup *st, struct buf *error)
 {
-    int err = barrier_step(st, reason);
+    int err = barrier_step(st, error);
     return err != 0 && !st->is_staged ? startup_staging_ended(st, err) : err;
 }
 

@@ -86,8 +86,7 @@ static bool search(struct ctl_backup *b, struct slice request)
     size_t count = members_list(b, &list) == 0 && list.n_members > 1 ? list.n_members : 0;
     for (size_t i = 0; i < count; i++) {
         const Etcdserverpb__Member *m = list.members[i];
-        if (m->n_clienturls > 0 &&
-            try_endpoint(b, slice_cstr(m->clienturls[0]), request)) {
+        if (m->n_clienturls > 0 && try_endpoint(b, slice_cstr(m->clienturls[0]), request)) {
             return true;
         }
     }

@@ -8,6 +8,7 @@
 #include "env/data_dir.h"
 #include "objstore/objstore.h"
 #include "os/os.h"
+#include "startup/inspect.h"
 #include "utl/settings.h"
 
 #define ETCD_SETTINGS_FILE "/etc/default/etcd"
@@ -401,7 +402,8 @@ static int data_plan(struct install_plan *p)
                        " must be absolute paths without spaces or special characters");
     }
     char *db = data_dir_path(dir, DATA_DIR_DB);
-    p->has_data = env_exists(p->c->env->disk, db);
+    const struct restore_staging dirs = {p->c->env->disk, os_append_errno, dir, wal, false};
+    p->has_data = startup_has_data(startup_inspect(&dirs));
     int rc = p->has_data ? data_check(p, dir, db) : 0;
     mem_free(db);
     struct buf drop_in = BUF_INIT;

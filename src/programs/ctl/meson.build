@@ -7,7 +7,7 @@ ctl_pure_lib = static_library('cairn_ctl_pure',
 ctl_pure_dep = declare_dependency(link_with: ctl_pure_lib, include_directories: inc,
   dependencies: ctl_pure_deps)
 
-ctl_deps = [ctl_pure_dep, utl_dep, client_dep, config_dep, metrics_dep]
+ctl_deps = [ctl_pure_dep, utl_dep, client_dep, config_dep, metrics_dep, startup_dep]
 ctl_lib = static_library('cairn_ctl',
   files('auth.c', 'backup.c', 'backup_poll.c', 'backup_read.c', 'bootstrap.c', 'bundle.c', 'call.c', 'check.c',
     'check_stats.c', 'cmds.c', 'ctl.c', 'discovery.c', 'doctor_cmd.c', 'doctor_etcd.c', 'endpoint.c', 'kv.c', 'lease.c',

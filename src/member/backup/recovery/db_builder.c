@@ -41,7 +41,7 @@ struct backup_builder {
     struct map keys;
     struct arena arena;
     struct changed_key *newest;
-    uint64_t state_index; /* highest Raft index of users and roles so far */
+    uint64_t state_index;  /* highest Raft index of users and roles so far */
     struct buf lease_list; /* the newest one */
     uint64_t lease_index;  /* its Raft index, or that of the base backup */
     bool has_lease_list;
@@ -322,8 +322,8 @@ int backup_builder_add(struct backup_builder *b, const struct backup_plan_segmen
     b->overlap_after = part->overlap_after;
     b->skips_lease_list = part->skips_lease_list || part->name.to > b->o.revision;
     b->index = err == 0 ? header.index : 0;
-    b->has_state = err == 0 && header.has_state && !part->skips_state &&
-                   header.index >= b->state_index;
+    b->has_state =
+        err == 0 && header.has_state && !part->skips_state && header.index >= b->state_index;
     if (b->has_state) {
         b->state_index = header.index;
         err = state_clear(b);

@@ -47,7 +47,7 @@ static void on_last_piece(struct backup_read *r)
     struct backup_lister *l = r->arg;
     struct backup_listed_base *base =
         l->list.bases + (backup_list_base(&l->list, l->target) - l->list.bases);
-    if (r->call.err == 0 &&         r->seal.bytes_before + r->bytes != (uint64_t)base->bytes) {
+    if (r->call.err == 0 && r->seal.bytes_before + r->bytes != (uint64_t)base->bytes) {
         r->call.err = ERR_CORRUPT;
         (void)snprintf(r->call.error, sizeof(r->call.error),
                        "%s: an earlier part of this base backup has the wrong size", r->name);

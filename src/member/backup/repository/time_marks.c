@@ -9,7 +9,7 @@
 enum {
     /* segments read on each side, because two uploaders interleave their names */
     NEIGHBORS = 3,
-    DISPUTE_SLACK_S = 8,   /* the segment that holds the requested time ends after it */
+    DISPUTE_SLACK_S = 8, /* the segment that holds the requested time ends after it */
 };
 
 /* ---- recording ---- */

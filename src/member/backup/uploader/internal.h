@@ -239,10 +239,10 @@ struct backup_uploader {
     bool is_full;     /* the repository is full; the log waits until a piece is deleted */
     uint64_t vote_ms; /* start of the running vote, or the earliest time of the next */
     int64_t vote_rev;
-    uint64_t next_base_ms;     /* earliest start of the next base backup */
-    uint64_t base_backoff_ms;  /* last delay after the repository was full */
-    enum uploader_vote vote;   /* for the new timeline, or the base backup in progress */
-    unsigned lost_votes;       /* consecutive */
+    uint64_t next_base_ms;    /* earliest start of the next base backup */
+    uint64_t base_backoff_ms; /* last delay after the repository was full */
+    enum uploader_vote vote;  /* for the new timeline, or the base backup in progress */
+    unsigned lost_votes;      /* consecutive */
     char *copy_path;
     bool must_copy; /* the last base backup timed out, so copy the database first */
     struct env_job cleanup_job;

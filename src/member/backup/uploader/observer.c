@@ -173,8 +173,7 @@ static void on_head(struct backup_read *r)
     /* With two uploaders or a wrong clock, the last name of a revision may not be the newest. */
     bool is_older = segment.to == o->revision && r->seal.raft_index < o->raft_index &&
                     (!o->is_full || is_listed(o, &o->head));
-    o->raft_index = is_older          ? o->raft_index
-                                        : r->seal.raft_index;
+    o->raft_index = is_older ? o->raft_index : r->seal.raft_index;
     o->rejected = (struct backup_segment){0};
     o->head = segment;
     o->revision = segment.to;

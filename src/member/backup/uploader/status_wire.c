@@ -242,7 +242,8 @@ int backup_status_decode(struct slice in, struct backup_report *out, size_t max,
     struct arena a;
     ensure(max > 0);
     arena_init(&a, 0);
-    int err = wire_pb_unpack_borrowed(&cairnpb__backup_status_response__descriptor, in, &a, &m.base);
+    int err =
+        wire_pb_unpack_borrowed(&cairnpb__backup_status_response__descriptor, in, &a, &m.base);
     if (err != 0 || m.n_reports == 0 || m.n_reports > max) {
         err = ERR_MALFORMED;
     }

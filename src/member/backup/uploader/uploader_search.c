@@ -463,8 +463,7 @@ static void on_anchor(struct backup_read *r)
     struct uploader_search *f = &s->search;
     bool is_valid;
     if (read_finish(s, r, &is_valid)) {
-        f->has_anchor =
-            is_valid && r->seal.digest.from == f->head.digest.from;
+        f->has_anchor = is_valid && r->seal.digest.from == f->head.digest.from;
         f->anchor_digest = r->seal.digest.value;
         read_await(s);
     }
