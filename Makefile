@@ -144,10 +144,11 @@ sim: all
 	@$(BUILD)/sim/simulator --seed $(SEED) $(if $(STEPS),--steps $(STEPS)) \
 	  $(if $(SCENARIO),--scenario $(SCENARIO)) --trace $(BUILD)/sim/trace.txt
 
-## sim-join       simulate 1,000 wipes of machines with --join, among crashes and partitions (ARGS="--seed 7 --log")
+## sim-join       simulate 1,000 wipes of machines with --join, and 1,000 seeds with two clusters
 sim-join: with-tests
-	@ninja -C $(BUILD) -j $(JOBS) sim/self_replace
-	@$(BUILD)/sim/self_replace $(or $(ARGS),--wipes 1000)
+	@ninja -C $(BUILD) -j $(JOBS) sim/self_replace sim/two_clusters
+	@$(BUILD)/sim/self_replace --wipes 1000
+	@$(BUILD)/sim/two_clusters --count 1000
 
 ## sim-standby    simulate a standby and its source with 500 seeds: crashes, reseeds, restores, promotions (ARGS="--seed 7 --log")
 sim-standby: with-tests

@@ -209,21 +209,23 @@ static void process_run(void *process)
     const struct sim_process_config *c = &p->config;
     struct strv peer_urls = {0};
     strv_add(&peer_urls, slice_cstr(c->node.driver.advertise_peer_urls));
-    const struct startup_options o = {.config = &p->config.node,
-                                      .peer_urls = &peer_urls,
-                                      .wait = sim_task_wait(p->task),
-                                      .restore = c->restore == NULL ? "" : c->restore,
-                                      .restore_from = "",
-                                      .without = c->without == NULL ? "" : c->without,
-                                      .key_file = "",
-                                      .repairs = c->repairs,
-                                      .has_standby_source = c->standby_of != NULL,
-                                      .open_member = open_member,
-                                      .open_standby = open_standby,
-                                      .is_canceled = is_canceled,
-                                      .is_bootstrap_requested = is_bootstrap_requested,
-                                      .store = p->restore_store,
-                                      .arg = p};
+    const struct startup_options o = {
+        .config = &p->config.node,
+        .peer_urls = &peer_urls,
+        .wait = sim_task_wait(p->task),
+        .restore = c->restore == NULL ? "" : c->restore,
+        .restore_from = c->restore_from == NULL ? "" : c->restore_from,
+        .replaced_list = c->replaced_list == NULL ? "" : c->replaced_list,
+        .without = c->without == NULL ? "" : c->without,
+        .key_file = "",
+        .repairs = c->repairs,
+        .has_standby_source = c->standby_of != NULL,
+        .open_member = open_member,
+        .open_standby = open_standby,
+        .is_canceled = is_canceled,
+        .is_bootstrap_requested = is_bootstrap_requested,
+        .store = p->restore_store,
+        .arg = p};
     p->err = startup_run(&o, &p->result, &p->error);
     strv_deinit(&peer_urls);
 }

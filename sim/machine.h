@@ -40,6 +40,8 @@ struct sim_process_config {
     struct sim_bucket *bucket;         /* the member uploads to it */
     struct sim_bucket *restore_bucket; /* the startup reads it */
     const char *restore, *without;     /* --restore, --restore-without */
+    const char *restore_from;          /* any URL; restore_bucket stands for it */
+    const char *replaced_list;         /* --initial-cluster besides --join */
     const char *standby_of;
     bool repairs;           /* --repair */
     size_t watch_scans_max; /* watchers examined per loop iteration; 0: default */

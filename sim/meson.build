@@ -36,6 +36,10 @@ if get_option('tests')
     include_directories: inc, dependencies: machine_dep)
   test('sim-join', self_replace, args: ['--wipes', '100', '--twice'], suite: 'sim', timeout: 1200)
 
+  # Mistakes with two clusters. `make sim-join` runs more seeds.
+  two_clusters = executable('two_clusters', files('two_clusters.c'), include_directories: inc, dependencies: machine_dep)
+  test('sim-two-clusters', two_clusters, args: ['--count', '40'], suite: 'sim', timeout: 1200)
+
   # The simulation of a standby. `make sim-standby` runs more seeds.
   sim_standby = executable('standby', files('standby.c', 'standby_checker.c'),
     include_directories: inc, dependencies: machine_dep)

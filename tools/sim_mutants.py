@@ -377,6 +377,18 @@ MUTANTS = [
     ('join-empty-token', "a peer without a plan counts as one that has staged this machine's token", 'J5',
      [('src/member/startup/bootstrap.c', 'if (slice_equal(st->peers[i].status.token, token)) {',
        'if (st->peers[i].status.token.len == 0 || slice_equal(st->peers[i].status.token, token)) {')]),
+    ('identity-any-backup', 'a machine restores a backup that shares no member with its list', 'T2',
+     [('src/member/startup/stage.c', 'given) == INITIAL_OVERLAP_NONE) {', 'given) > INITIAL_OVERLAP_ALL) {')]),
+    ('identity-any-peer', 'a running peer counts although its cluster lacks the listed name', 'T2',
+     [('src/member/startup/poll_peers.c', 'if (!peer->owner->facts.has_join_list ||', 'if (ms.count > 0 ||')]),
+    ('identity-any-disk', "a machine starts with another member's disk", 'T3',
+     [('src/member/startup/decide.c', 'return STARTUP_ROW_OTHER_MEMBERS_DISK;', 'break;')]),
+    ('identity-joins-source', 'a machine joins the cluster that --restore-from backs up', 'T2',
+     [('src/member/startup/observe.c', 'return STARTUP_PEERS_SOURCE;', 'break;')]),
+    ('identity-silent-is-empty', 'a restore does not wait for listed machines that the backup lacks', 'T1',
+     [('src/member/startup/poll_peers.c', '? BARRIER_ROLE_LISTED : BARRIER_ROLE_OTHER', '? BARRIER_ROLE_OTHER : BARRIER_ROLE_LISTED')]),
+    ('identity-old-plan', 'a staged restore is resumed under --restore=refuse', 'T2',
+     [('src/member/startup/decide.c', 'if (f->is_plan_current) {', 'if (f->is_plan_current || f->mode == STARTUP_MODE_REFUSE) {')]),
     ('standby-skips-a-revision', 'the standby resumes one revision late, and stores the next one under a wrong number', 'S1',
      [('src/programs/standby/follow.c', '.overlap_rev = f->start_rev,', '.overlap_rev = f->start_rev + 1,'),
       ('src/programs/standby/follow.c', 'source_watch(s, f->start_rev,', 'source_watch(s, f->start_rev + 1,'),
@@ -452,8 +464,11 @@ def violation_of(exe, plan):
     return m.group(1) if m else f'crashed ({code})'
 
 
+PROGRAMS = {'J': 'self_replace', 'S': 'standby', 'T': 'two_clusters'}
+
+
 def program_of(scenario):
-    return {'J': 'self_replace', 'S': 'standby'}[scenario[0]] if re.fullmatch(r'[JS]\d', scenario) else 'simulator'
+    return PROGRAMS[scenario[0]] if re.fullmatch(r'[JST]\d', scenario) else 'simulator'
 
 
 def find_failing_run(tree, scenario, seeds, jobs):
@@ -533,7 +548,7 @@ def main():
         code, text = run(['meson', 'setup', 'build'], tree)
         if code != 0:
             raise SystemExit(text)
-    for program in ('simulator', 'self_replace', 'standby'):
+    for program in ('simulator', *PROGRAMS.values()):
         error = build(tree, args.jobs, f'sim/{program}')
         if error is not None:
             raise SystemExit(error)

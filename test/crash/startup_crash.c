@@ -4,7 +4,7 @@
  * disk operations. The next start must end as an undisturbed one does: serving, and with the
  * backup's key if and only if it restores.
  *
- * Usage: startup_crash create | bootstrap | restore | seed | lost-data-disk
+ * Usage: startup_crash create | bootstrap | restore | seed | lost-data-disk | removed
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,6 +17,7 @@
 #include "sim/bucket.h"
 #include "sim/disk.h"
 #include "sim/machine.h"
+#include "wal/wal.h"
 
 enum { START_MS = 120000, UPLOAD_MS = 15000, PUTS = 12 };
 enum fault { KILL, POWER_CUT, IO_ERROR, FAULTS };
@@ -86,8 +87,8 @@ static struct sim_process_config config_of(const struct world *w)
 static void start(struct world *w)
 {
     struct sim_process_config c = config_of(w);
-    c.node.has_join_list = c.node.driver.is_existing_cluster = is("bootstrap");
-    c.restore = is("restore") || is("lost-data-disk") ? "latest" : NULL;
+    c.node.has_join_list = c.node.driver.is_existing_cluster = is("bootstrap") || is("removed");
+    c.restore = is("restore") || is("lost-data-disk") || is("removed") ? "latest" : NULL;
     c.standby_of = is("seed") ? "http://source:2379" : NULL;
     w->process = sim_process_start(&w->processes, w->host, &c);
     run(w, has_settled, START_MS);
@@ -132,6 +133,20 @@ static void directory_lose(struct world *w, const char *path)
     sim_disk_sync_all(sim_host_disk(w->host));
 }
 
+static void removal_mark(struct world *w)
+{
+    struct env_disk *disk = sim_disk_env(sim_host_disk(w->host));
+    ensure(env_mkdir_all(disk, "d/member/cairn", 0700) == 0);
+    ensure(env_write_file(disk, "d/member/cairn/removed", SLICE_NULL, 0600) == 0);
+}
+
+static bool has_kept_wal(const struct world *w)
+{
+    return wal_exists(sim_disk_env(sim_host_disk(w->host)),
+                      w->wal_dir[0] == '\0' ? "d/member.removed-1/wal"
+                                            : "d/member.removed-1/separate-wal");
+}
+
 /* Returns false if the first start has fewer than `op` disk operations. */
 static bool try_fault(const char *wal_dir, enum fault fault, uint64_t op)
 {
@@ -146,6 +161,9 @@ static bool try_fault(const char *wal_dir, enum fault fault, uint64_t op)
     if (is("seed")) {
         source = w;
         w.host = sim_host_add(w.sim, "m1");
+    } else if (is("removed")) {
+        crash(&w, true);
+        removal_mark(&w);
     } else if (expects_key) {
         crash(&w, true);
         directory_lose(&w, "d");
@@ -164,7 +182,7 @@ static bool try_fault(const char *wal_dir, enum fault fault, uint64_t op)
     directory_lose(&w, is("lost-data-disk") ? "w" : "none"); /* the administrator moves it aside */
     start(&w);
     /* With this much slack, a put grows the store only if its key does not exist. */
-    if (!sim_process_is_ready(w.process) ||
+    if (!sim_process_is_ready(w.process) || has_kept_wal(&w) != is("removed") ||
         mvcc_put_grows(core_store(sim_process_core(w.process)), &put, INT32_MAX) == expects_key) {
         (void)printf("%s, --wal-dir=%s, fault %d at operation %llu: %s\n", scenario, wal_dir, fault,
                      (unsigned long long)op,
@@ -185,7 +203,8 @@ static bool try_fault(const char *wal_dir, enum fault fault, uint64_t op)
 int main(int argc, char **argv)
 {
     scenario = argc == 2 ? argv[1] : "";
-    ensure(is("create") || is("bootstrap") || is("restore") || is("seed") || is("lost-data-disk"));
+    ensure(is("create") || is("bootstrap") || is("restore") || is("seed") || is("lost-data-disk") ||
+           is("removed"));
     log_level_set(LOG_FATAL);
     uint64_t count = 0;
     for (int is_separate = is("lost-data-disk"); is_separate <= !is("seed"); is_separate++) {

@@ -64,8 +64,8 @@ def test_seven_commands(t):
     # A new machine with the old address.
     before = member_ids(r)
     r.at('m1', f'systemctl disable --now cairn; rm -r {DATA} /etc/cairn /etc/default/cairn /etc/systemd/system/cairn.service.d')
-    r.run(install, cwd='/srv/m1')
-    until('m1 is replaced', lambda: len(now := member_ids(r)) == 3 and now != before)
+    assert 'm1 is a voter' in r.run(install, cwd='/srv/m1')
+    assert len(now := member_ids(r)) == 3 and now != before
 
     # The first user's procedure, while the empty machines wait.
     r.admin('etcdctl snapshot save snapshot.db')
@@ -129,10 +129,12 @@ def test_bad_input_changes_nothing(t):
     r.at('m1', 'systemctl start cairn; cairnctl put a 1')
     refused(f'{JOIN} --pki=pki', 'stop it first')
     r.at('m1', 'systemctl stop cairn')
-    refused(f'{JOIN} --pki=pki', 'has the data of a cluster with the members')
+    refused(f'{JOIN} --pki=pki', 'has the data of the member default=')
     r.at('m1', f'echo CAIRN_JOIN={JOIN.removeprefix("--join=")} > /etc/default/cairn')
-    refused(f'{JOIN} --pki=pki', 'has the data of a cluster with the members')
-    r.at('m1', f'mv {DATA} /var/lib/cairn/trial; echo ETCD_CERT_FILE=/a > /etc/default/cairn')
+    refused(f'{JOIN} --pki=pki', 'has the data of the member default=')
+    r.at('m1', f'mv {DATA} /var/lib/cairn/trial; echo ETCD_INITIAL_CLUSTER=m1=https://10.0.0.9:2380 > /etc/default/cairn')
+    refused(f'{JOIN} --pki=pki', '--join lacks a member of ETCD_INITIAL_CLUSTER')
+    r.at('m1', 'echo ETCD_CERT_FILE=/a > /etc/default/cairn')
     refused(f'{JOIN} --pki=pki', 'ETCD_CERT_FILE is set')
     for setting, text in (('ETCD_LISTEN_PEER_URLS=http://0.0.0.0:2380', 'the members use TLS'),
                           ('ETCD_DATA_DIR=/srv/data', '/srv/data does not exist')):

@@ -270,7 +270,14 @@ def test_adding_join(t):
     for name in r.members:
         r.run(add._replace(mark=name))
     r.run(wipe)
-    until('m3 votes under a new ID', lambda: (now := r.run(verify)) != before and 'true' not in now and now.count(' started') == 3)
+    assert (now := r.run(verify)) != before and 'true' not in now and now.count(' started') == 3, now
+    r.assert_equal()
+
+    # m3 gets a second address, and the kernel keeps choosing the first one for its connections.
+    r.at('m3', 'ip addr add 10.0.0.33/24 dev eth0')
+    r.admin('cairnctl member update m3 --peer-urls=https://10.0.0.33:2380')
+    r.at('m3', r"sed -i 's/10\.0\.0\.3:2380/10.0.0.33:2380/; s/m3=10.0.0.3$/m3=10.0.0.33/' /etc/default/cairn; systemctl restart cairn")
+    r.wait_healthy()
     r.assert_equal()
 
 

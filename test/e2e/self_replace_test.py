@@ -171,6 +171,7 @@ def test_leader_without_join_neither_admits_nor_promotes(t):
     m.env = {}
     until('the learner serves', m.start().readiness)
     assert 'cairnctl move-leader' in expect_condition(m, 'promotion_refused')[0]['what']
+    expect_condition(m, 'joining')
     lead(other)
     c.wait_replaced(m, before)
     expect_cleared(m, 'promotion_refused')

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""etcd's Go client with a member whose data files were removed. See also test/e2e/lost_files_test.py."""
+"""etcd's Go client with a member whose data files were removed, or that waits to join. See also test/e2e/lost_files_test.py."""
 import shutil
 import signal
 import subprocess
@@ -8,6 +8,7 @@ import pytest
 
 from cairn_test import until
 from cluster import Cluster
+from join import JoinCluster
 from process_faults import LOST
 
 
@@ -64,3 +65,18 @@ def test_go_client_reaches_a_sole_member(t):
     until('the loss is detected', lambda: LOST in s.log())
     assert LOST in s.ctl('put', 'a', '1', ctl=etcdctl, ok=False)[1]
     s.ctl('snapshot', 'save', 'saved.db', ctl=etcdctl)
+
+
+@pytest.mark.ci
+def test_go_client_avoids_a_machine_that_waits_to_join(t):
+    etcdctl = t.reference('3.7')['etcdctl']
+    c = JoinCluster(t)
+    for m in c.members:
+        m.has_join = False  # so the leader admits nobody
+    waiting = c.start().members[0]
+    waiting.wipe().has_join = True
+    waiting.start().wait_for_reason('this member runs without --join')
+    until('a leader', lambda: c.ctl('put', 'a', '0', members=c.members[1:], ok=False)[2] == 0)
+    for i in range(30):
+        c.ctl('put', 'a', str(i), ctl=etcdctl)
+    assert 'waiting to join' in waiting.ctl('put', 'a', '1', '--command-timeout=2s', ok=False)[1]

@@ -11,6 +11,7 @@ static const char *const PATHS[] = {
     [DATA_DIR_ORIGIN] = "member/origin",
     [DATA_DIR_QUOTA] = "member/cairn/quota",
     [DATA_DIR_RESYNC_MARKER] = "member/cairn/repair-wanted",
+    [DATA_DIR_REMOVED] = "member/cairn/removed",
     [DATA_DIR_STANDBY] = "member/cairn/standby",
     [DATA_DIR_PROMOTED] = "member/cairn/promoted",
     [DATA_DIR_SOURCE_COPY] = "member/snap/tmp.source",

@@ -11,6 +11,9 @@
 #ifndef ENV_DATA_DIR_H
 #define ENV_DATA_DIR_H
 
+/* The directory `member` of a removed member is renamed to this prefix and a number. */
+#define DATA_DIR_REMOVED_PREFIX "member.removed-"
+
 enum data_dir_entry {
     DATA_DIR_MEMBER,           /* member: contains all other entries */
     DATA_DIR_SNAP,             /* member/snap: Raft snapshots and the database */
@@ -19,6 +22,7 @@ enum data_dir_entry {
     DATA_DIR_ORIGIN,           /* member/origin: the backup that the member was restored from */
     DATA_DIR_QUOTA,            /* member/cairn/quota: the quota that was set at run time */
     DATA_DIR_RESYNC_MARKER,    /* member/cairn/repair-wanted: the database must be replaced */
+    DATA_DIR_REMOVED,          /* member/cairn/removed: it never served, and is to be set aside */
     DATA_DIR_STANDBY,          /* member/cairn/standby: marks a standby, and names its source */
     DATA_DIR_PROMOTED,         /* member/cairn/promoted: the member was a standby */
     DATA_DIR_SOURCE_COPY,      /* member/snap/tmp.source: a snapshot of a standby's source */

@@ -21,7 +21,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "os/internal.h"
+#include "os/net_internal.h"
 
 enum {
     PROC_STAT_BYTES = 1024,
@@ -277,7 +277,7 @@ int os_sd_notify(const char *state)
 /* ---- default route ---- */
 
 /* Finds the source address for a route. Connecting a UDP socket consults the routing table and
- * sends nothing. Callers pass documentation addresses (RFC 5737, RFC 3849) as the target. */
+ * sends nothing. */
 static int route_source(int family, const void *target, socklen_t target_len, char *out, size_t cap)
 {
     int fd = socket(family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
@@ -302,6 +302,7 @@ static int route_source(int family, const void *target, socklen_t target_len, ch
     return inet_ntop(family, host, out, (socklen_t)cap) != NULL ? 0 : os_fail();
 }
 
+/* The targets are documentation addresses (RFC 5737, RFC 3849). */
 int os_default_host(char *out, size_t cap)
 {
     struct sockaddr_in in = {.sin_family = AF_INET, .sin_port = htons(9)};
@@ -318,6 +319,15 @@ int os_default_host(char *out, size_t cap)
     }
     memcpy(out, text, strlen(text) + 1);
     return 0;
+}
+
+int os_source_address(const char *host, char *out, size_t cap)
+{
+    struct sockaddr_storage target;
+    socklen_t len;
+    return os_ip_parse(host, "9", &target, &len) == 0
+               ? route_source(target.ss_family, &target, len, out, cap)
+               : os_default_host(out, cap);
 }
 
 /* ---- time formatting ---- */

@@ -205,6 +205,9 @@ MUST_USE int os_sd_notify(const char *state);
 /* Writes the local IP address of the default route to `out`, preferring IPv4. Returns ERR_NOT_FOUND
  * if there is none (cli.md 1.2: "detected default host for advertise"). */
 MUST_USE int os_default_host(char *out, size_t cap);
+/* Writes the local IP address from which this machine connects to `host`. For a name, which is not
+ * resolved, that is the address of the default route. Fails if there is no route. */
+MUST_USE int os_source_address(const char *host, char *out, size_t cap);
 
 /* Resolves "name:port" and appends "ip:port", preferring IPv4. Returns ERR_NO_HOST, ERR_LOOKUP, or
  * ERR_INVALID for a malformed address or a Unix socket. Blocks on DNS, so use it only at startup. */

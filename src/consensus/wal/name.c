@@ -164,5 +164,6 @@ static int is_wal(void *arg, const char *name)
 
 bool wal_exists(struct env_disk *disk, const char *dir)
 {
-    return disk->ops->list(disk, dir, is_wal, NULL) == 1;
+    int rc = disk->ops->list(disk, dir, is_wal, NULL);
+    return rc != 0 && rc != ERR_NOT_FOUND && rc != ERR_NOT_DIR;
 }

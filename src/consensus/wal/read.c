@@ -22,6 +22,34 @@
 #include "base/thread_role.h"
 #include "wal/internal.h"
 
+/* ---- metadata ---- */
+
+int wal_read_metadata(const struct wal_options *opts, struct wal_metadata *out)
+{
+    struct wal_names names;
+    struct wal_source *src = NULL;
+    size_t count = 0;
+    int err = wal_names_list(opts->disk, opts->dir, &names, opts->error);
+    if (err != 0) {
+        return err;
+    }
+    const struct wal_names newest = {.items = &names.items[names.count - 1], .count = 1};
+    err = wal_sources_open(opts->disk, opts->dir, &newest, 0, false, &src, &count, opts->error);
+    if (err == 0) {
+        struct wal_decoder d;
+        struct wal_record rec = {.type = WAL_RECORD_CRC};
+        wal_decoder_init(&d, src, count);
+        while (err == 0 && rec.type != WAL_RECORD_METADATA) {
+            err = wal_decoder_next(&d, &rec);
+        }
+        err = err != 0 ? err : raftpb_metadata_decode(rec.data, out);
+        wal_decoder_deinit(&d);
+        wal_sources_close(src, count);
+    }
+    wal_names_deinit(&names);
+    return err;
+}
+
 /* ---- newest snapshot record ---- */
 
 struct snap_search {

@@ -54,7 +54,7 @@ struct wal_options {
 
 /* ---- lifecycle ---- */
 
-/* Returns true if `dir` contains a name that ends in ".wal". */
+/* Returns true if `dir` contains a name that ends in ".wal", or exists and cannot be listed. */
 bool wal_exists(struct env_disk *disk, const char *dir);
 
 /* Returns the path of the segment that wal_create() creates. The caller frees it. Any thread. */
@@ -207,6 +207,10 @@ void wal_release_to(struct wal *w, raft_index index);
 MUST_USE int wal_purge(struct env_disk *disk, const char *dir, unsigned max);
 
 /* ---- concurrent readers ---- */
+
+/* Reads the member ID and the cluster ID from the start of the newest segment, without a lock.
+ * Thread: any. */
+MUST_USE int wal_read_metadata(const struct wal_options *opts, struct wal_metadata *out);
 
 /* Finds the newest snapshot record that the last hard state commits. `out->index` is 0 if there is
  * none. Reads segments from the newest backward, only as far as needed. Thread: worker pool or WAL

@@ -91,6 +91,35 @@ const struct initial_member *initial_cluster_find(const struct initial_cluster *
     return NULL;
 }
 
+const struct initial_member *initial_cluster_find_url(const struct initial_cluster *ic,
+                                                      const struct strv *urls)
+{
+    for (size_t i = 0; i < ic->count; i++) {
+        if (member_has_any_peer_url(&(struct member){.peer_urls = ic->items[i].urls}, urls)) {
+            return &ic->items[i];
+        }
+    }
+    return NULL;
+}
+
+enum initial_overlap initial_cluster_overlap(const char *part, const char *whole)
+{
+    struct initial_cluster a = {0}, b = {0};
+    size_t shared = 0;
+    bool is_valid =
+        initial_cluster_parse(part, &a, NULL) == 0 && initial_cluster_parse(whole, &b, NULL) == 0;
+    for (size_t i = 0; is_valid && i < a.count; i++) {
+        const struct initial_member *m = initial_cluster_find_url(&b, &a.items[i].urls);
+        shared += m != NULL && strcmp(m->name, a.items[i].name) == 0;
+    }
+    enum initial_overlap overlap = shared == 0        ? INITIAL_OVERLAP_NONE
+                                   : shared < a.count ? INITIAL_OVERLAP_SOME
+                                                      : INITIAL_OVERLAP_ALL;
+    initial_cluster_deinit(&a);
+    initial_cluster_deinit(&b);
+    return overlap;
+}
+
 bool initial_cluster_has_duplicate_url(const struct initial_cluster *ic)
 {
     struct strv all = {NULL, 0};

@@ -33,6 +33,15 @@ MUST_USE int initial_cluster_parse(const char *text, struct initial_cluster *out
 /* Returns the member called `name`, or NULL. */
 const struct initial_member *initial_cluster_find(const struct initial_cluster *ic,
                                                   const char *name);
+/* Returns the member that has one of `urls`, or NULL. */
+const struct initial_member *initial_cluster_find_url(const struct initial_cluster *ic,
+                                                      const struct strv *urls);
+
+enum initial_overlap { INITIAL_OVERLAP_NONE, INITIAL_OVERLAP_SOME, INITIAL_OVERLAP_ALL };
+/* Returns how many members of the list `part` have the same name and URL in the list `whole`. A
+ * list that does not parse shares none. */
+enum initial_overlap initial_cluster_overlap(const char *part, const char *whole);
+
 /* Returns true if any URL occurs twice. */
 bool initial_cluster_has_duplicate_url(const struct initial_cluster *ic);
 /* Appends the sorted name=url pairs, separated by commas. */

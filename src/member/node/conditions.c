@@ -32,6 +32,30 @@ static void collect_raft(const struct core *core, struct condition_set *set)
     condition_raise_if(set, CONDITION_LEARNER, st.raft.is_learner);
 }
 
+bool node_is_joining(const struct node *n)
+{
+    const struct core *core = driver_core(n->parts.driver);
+    const struct member *self = membership_find(core_members(core), core_member_id(core));
+    return n->config.has_join_list && (self == NULL || self->is_learner);
+}
+
+static void collect_join(const struct node *n, struct condition_set *set)
+{
+    const struct core *core = driver_core(n->parts.driver);
+    const struct member *self = membership_find(core_members(core), core_member_id(core));
+    const char *listed = n->config.driver.advertise_peer_urls;
+    condition_raise_if(set, CONDITION_JOINING, node_is_joining(n));
+    if (n->config.has_join_list && self != NULL && self->peer_urls.count > 0 &&
+        !strv_contains(&self->peer_urls, listed)) {
+        condition_raise(set, CONDITION_PEER_URL_MISMATCH, "the cluster has %s, and --join has %s",
+                        self->peer_urls.items[0], listed);
+    }
+    if (n->autopilot != NULL && autopilot_promotion_problem(n->autopilot) != NULL) {
+        condition_raise(set, CONDITION_PROMOTION_REFUSED, "%s",
+                        autopilot_promotion_problem(n->autopilot));
+    }
+}
+
 static void collect_storage(struct driver *driver, struct condition_set *set)
 {
     const struct core *core = driver_core(driver);
@@ -127,10 +151,7 @@ void node_conditions(void *arg, struct condition_set *set)
                         "do not restart it yet: this is not recorded on its disk, so a restart "
                         "would serve the data again. Free space on the disk");
     }
-    if (n->autopilot != NULL && autopilot_promotion_problem(n->autopilot) != NULL) {
-        condition_raise(set, CONDITION_PROMOTION_REFUSED, "%s",
-                        autopilot_promotion_problem(n->autopilot));
-    }
+    collect_join(n, set);
     collect_storage(driver, set);
     collect_snapshot(n, set);
     collect_peers(n, set);

@@ -199,6 +199,8 @@ void node_verification_ended(struct node *n, const char *problem);
 /* Closes the files and frees the node. It must have ended or never have been started. */
 void node_close(struct node *n);
 
+/* Returns true while a member with --join does not vote. */
+bool node_is_joining(const struct node *n);
 /* Returns the current stage. */
 enum node_stage node_stage(const struct node *n);
 /* Returns true if the node is stopping, or has stopped, because of a fatal error or a failed

@@ -72,13 +72,6 @@ void node_on_removed(void *arg)
     log_warn("server error",
              LOG_STR("error", "the member has been permanently removed from the cluster"));
     log_warn("data-dir used by this member must be removed");
-    if (n->config.has_join_list) {
-        log_error(
-            "this member was replaced or removed, and keeps its data. To rejoin, move its "
-            "data directory and any --wal-dir aside (in Kubernetes, delete its volume claim), "
-            "and start it again",
-            LOG_STR("data-dir", n->config.driver.data_dir));
-    }
     if (n->config.events->on_removed != NULL) {
         n->config.events->on_removed(n->config.arg);
     }

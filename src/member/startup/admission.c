@@ -87,12 +87,7 @@ static int version_check(struct startup *st, const char *url, struct semver *out
         autopilot_failure_describe(&c.response, reason);
     } else if (member_versions_parse(c.response.body, &info.versions) != 0 ||
                strcmp(info.versions.cluster, "not_decided") == 0) {
-        buf_printf(
-            reason,
-            "%s is a member that has never served and has no keys. Start the members that have "
-            "data. If there are none, stop that member, move its data directory aside, and start "
-            "it again",
-            url);
+        buf_printf(reason, "%s " STARTUP_NEVER_SERVED, url);
         err = ERR_VERSION;
     } else if ((err = version_of_joined_cluster(&info, 1, out)) != 0) {
         buf_printf(reason, "the cluster version %s is not supported. Upgrade Cairn on this machine",

@@ -97,8 +97,11 @@ enum restore_barrier_decision restore_barrier_evaluate(const struct restore_barr
         return BARRIER_PROCEED;
     }
     for (size_t i = 0; i < r->count; i++) {
-        if (!r->peers[i].is_excluded && !is_agreed(r, &r->peers[i])) {
-            wait_describe(r, &r->peers[i], error);
+        const struct restore_barrier_peer *o = &r->peers[i];
+        if (o->role == BARRIER_ROLE_PLANNED
+                ? !is_agreed(r, o)
+                : o->role == BARRIER_ROLE_LISTED && o->state != BARRIER_PEER_WAITING) {
+            wait_describe(r, o, error);
         }
     }
     if (r->quiet_ms < r->quiet_min_ms) {
@@ -128,7 +131,7 @@ bool restore_barrier_is_split(const struct restore_barrier *r)
     bool differs = false;
     for (size_t i = 0; i < r->count; i++) {
         const struct restore_barrier_peer *o = &r->peers[i];
-        if (o->is_excluded) {
+        if (o->role != BARRIER_ROLE_PLANNED) {
             continue;
         }
         if (o->state != BARRIER_PEER_WAITING || o->plan.cluster_id == 0) {
@@ -147,7 +150,8 @@ const struct restore_barrier_plan *restore_barrier_newer_plan(const struct resto
         bool is_newer = p->revision != newest->revision
                             ? p->revision > newest->revision
                             : p->time_s > newest->time_s && !is_same_point(p, &r->plan);
-        if (!r->peers[i].is_excluded && r->peers[i].state == BARRIER_PEER_WAITING && is_newer) {
+        if (r->peers[i].role == BARRIER_ROLE_PLANNED && r->peers[i].state == BARRIER_PEER_WAITING &&
+            is_newer) {
             newest = p;
         }
     }

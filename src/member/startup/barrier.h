@@ -32,10 +32,17 @@ enum restore_barrier_peer_state {
     BARRIER_PEER_RUNNING,   /* is a running member of plan.cluster_id */
 };
 
+/* What a machine must answer before the member may start. */
+enum restore_barrier_role {
+    BARRIER_ROLE_PLANNED, /* a member of the plan: the same plan */
+    BARRIER_ROLE_LISTED,  /* only in --join: that it has no data */
+    BARRIER_ROLE_OTHER,   /* in --restore-without, or only in --initial-cluster: nothing */
+};
+
 struct restore_barrier_peer {
     const char *name;
     const char *url;
-    bool is_excluded; /* listed in --restore-without */
+    enum restore_barrier_role role;
     enum restore_barrier_peer_state state;
     bool has_seen_us_serve; /* RUNNING: this machine has already served in that cluster */
     struct restore_barrier_plan plan;
@@ -66,7 +73,7 @@ bool restore_barrier_is_outdated(const struct restore_barrier_plan *p,
                                  const struct backup_timeline_info *end_at_download,
                                  const struct backup_timeline_info *end);
 
-/* Returns true if every machine that is not excluded has a plan, and the plans differ. No machine
+/* Returns true if every planned machine has a plan, and the plans differ. No machine
  * can start in that state, so it is safe to replace the local plan. */
 bool restore_barrier_is_split(const struct restore_barrier *r);
 

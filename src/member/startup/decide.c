@@ -3,6 +3,14 @@
 
 static enum startup_row decide_with_data(const struct startup_facts *f)
 {
+    switch (f->identity) {
+    case STARTUP_IDENTITY_OTHER_ENTRY: return STARTUP_ROW_OTHER_MEMBERS_DISK;
+    case STARTUP_IDENTITY_UNLISTED: return STARTUP_ROW_UNLISTED_DISK;
+    case STARTUP_IDENTITY_REMOVED: return STARTUP_ROW_SET_ASIDE;
+    case STARTUP_IDENTITY_MOVED: /* a `member update` may still arrive; /readyz fails until then */
+    case STARTUP_IDENTITY_UNKNOWN:
+    case STARTUP_IDENTITY_OWN: break;
+    }
     if (f->state == STARTUP_STANDBY && !f->is_standby_open) {
         return STARTUP_ROW_OPEN_STANDBY;
     }
@@ -23,7 +31,7 @@ static enum startup_row decide_staged(const struct startup_facts *f)
     if (f->is_bootstrap_plan ? !f->has_join_list : !f->has_repository) {
         return STARTUP_ROW_IGNORE_PLAN;
     }
-    if (f->is_plan_current || f->mode == STARTUP_MODE_REFUSE) {
+    if (f->is_plan_current) {
         return STARTUP_ROW_RESUME_PLAN;
     }
     if (!f->is_observed) {
@@ -32,13 +40,18 @@ static enum startup_row decide_staged(const struct startup_facts *f)
     return f->is_plan_running ? STARTUP_ROW_RESUME_PLAN : STARTUP_ROW_IGNORE_PLAN;
 }
 
-/* ---- an empty machine with --join, which waits instead of refusing ---- */
+/* ---- an empty machine with --join, which refuses only contradictory settings ---- */
 
 static enum startup_row decide_with_join_list(const struct startup_facts *f)
 {
-    if (f->peers >= STARTUP_PEERS_RUNNING) {
-        return f->peers == STARTUP_PEERS_RUNNING ? STARTUP_ROW_ADMISSION
-                                                 : STARTUP_ROW_WAIT_SEVERAL_CLUSTERS;
+    switch (f->peers) {
+    case STARTUP_PEERS_RUNNING: return STARTUP_ROW_ADMISSION;
+    case STARTUP_PEERS_SEVERAL_CLUSTERS: return STARTUP_ROW_WAIT_SEVERAL_CLUSTERS;
+    case STARTUP_PEERS_SOURCE: return STARTUP_ROW_JOINS_SOURCE;
+    case STARTUP_PEERS_MAYBE_SOURCE: return STARTUP_ROW_WAIT_SOURCE;
+    case STARTUP_PEERS_SILENT:
+    case STARTUP_PEERS_SOME_EMPTY:
+    case STARTUP_PEERS_ALL_EMPTY: break;
     }
     if (f->repo == STARTUP_REPO_HAS_BACKUP && f->mode == STARTUP_MODE_RESTORE) {
         return f->has_failed ? STARTUP_ROW_WAIT_RESTORE_FAILED : STARTUP_ROW_RESTORE;
@@ -117,6 +130,9 @@ enum startup_row startup_decide(const struct startup_facts *f)
     }
     if (f->has_standby_source) {
         return STARTUP_ROW_SEED;
+    }
+    if (f->has_other_list) {
+        return STARTUP_ROW_OTHER_LIST;
     }
     bool ignores_backup =
         f->mode == STARTUP_MODE_NONE || (f->mode == STARTUP_MODE_REFUSE && !f->has_repository);

@@ -14,6 +14,7 @@
 #ifndef STARTUP_DECIDE_H
 #define STARTUP_DECIDE_H
 
+#include "startup/identity.h"
 #include "startup/inspect.h"
 
 /* Precedes any advice to restore when a machine that is set to join reaches no member. */
@@ -44,6 +45,9 @@ enum startup_peers {
     STARTUP_PEERS_ALL_EMPTY,
     STARTUP_PEERS_RUNNING, /* at least one, and all of those in one cluster */
     STARTUP_PEERS_SEVERAL_CLUSTERS,
+    /* The last two occur only with --join. */
+    STARTUP_PEERS_SOURCE,       /* RUNNING, in the cluster that --restore-from backs up */
+    STARTUP_PEERS_MAYBE_SOURCE, /* RUNNING, and that repository does not show its cluster */
 };
 
 /* What the running cluster knows about this machine. */
@@ -60,11 +64,13 @@ struct startup_facts {
     enum startup_mode mode;
     bool has_join_list;       /* --join */
     bool is_existing_cluster; /* --initial-cluster-state=existing */
+    bool has_other_list;      /* --initial-cluster has a member that --join lacks */
     bool has_repository;
     bool has_standby_source;
 
     /* The disk. */
     enum startup_state state;
+    enum startup_identity identity; /* UNKNOWN without --join */
     enum startup_database database;
     bool may_resync; /* allowed by the settings, and not tried yet */
     bool is_standby_open;
@@ -87,6 +93,7 @@ enum startup_action {
     STARTUP_OBSERVE, /* read the repository and poll the peers */
     STARTUP_START,   /* open the existing member; never creates one */
     STARTUP_RESYNC,
+    STARTUP_SET_ASIDE,
     STARTUP_OPEN_STANDBY,
     STARTUP_SEED,
     STARTUP_CREATE, /* etcd's first start with --initial-cluster-state=new */
@@ -117,6 +124,8 @@ struct startup_details {
     const char *name;
     const char *peer_urls; /* comma-separated */
     const char *data_dir;
+    const char *stored;     /* the member on the disk, as NAME=URL */
+    const char *other_list; /* --initial-cluster, if has_other_list */
     const char *repo_url;
     const char *repo_detail;    /* UNREACHABLE: the error; UNUSABLE: the name of an object */
     const char *newest;         /* HAS_BACKUP: the newest recovery point */

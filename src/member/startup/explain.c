@@ -9,6 +9,7 @@
 #include "startup/decide.h"
 
 #define NO_POINT "{repo_url} has no usable recovery point although it "
+#define MOVE_ASIDE "move that directory and any --wal-dir aside"
 #define CHECK_KEYS "Check the URL and the keys with `cairnutl backup ls`"
 
 static const char *const messages[STARTUP_ROW_COUNT] = {
@@ -16,6 +17,27 @@ static const char *const messages[STARTUP_ROW_COUNT] = {
     [STARTUP_ROW_NOT_A_STANDBY] =
         "cannot start the standby: {data_dir} holds the data of a member that is not a standby, "
         "and is never replaced. Set --data-dir to an empty directory",
+    [STARTUP_ROW_OTHER_MEMBERS_DISK] =
+        "{data_dir} holds the data of another member, {stored}, but this machine is "
+        "{name}={peer_urls}. "
+        "If volumes were swapped, attach the right one. If this machine is a copy, " MOVE_ASIDE
+        "; it then joins as a new member",
+    [STARTUP_ROW_UNLISTED_DISK] =
+        "{data_dir} holds a member that has never served and is not in --join, {stored}. If you "
+        "restored a snapshot, " MOVE_ASIDE
+        ", and restore it again with --name={name} --initial-advertise-peer-urls={peer_urls} and "
+        "all members in --initial-cluster",
+    [STARTUP_ROW_OTHER_LIST] = "this machine has no data, and its two member lists differ: --join "
+                               "lacks a member of ETCD_INITIAL_CLUSTER={other_list}. "
+                               "Remove the setting that is out of date",
+    [STARTUP_ROW_JOINS_SOURCE] = "this machine is set to restore a copy of {repo_url}, but --join "
+                                 "leads to the cluster that it backs up ({peer_url}). "
+                                 "To create a copy, list only the new machines in CAIRN_JOIN. To "
+                                 "join that cluster, remove CAIRN_RESTORE_FROM",
+    [STARTUP_ROW_WAIT_SOURCE] =
+        "{peer_url} may belong to the cluster that CAIRN_RESTORE_FROM backs up, because {repo_url} "
+        "is empty or cannot be read. "
+        "Check that repository. To join the cluster, remove CAIRN_RESTORE_FROM",
     [STARTUP_ROW_LOST_DISK] =
         "the cluster is still running ({peer_url} responds), but this machine has no data. Replace "
         "this member "
@@ -72,6 +94,9 @@ static const char *value_of(const char *at, const struct startup_facts *f,
     const char *const values[][2] = {
         {"{name}", d->name},
         {"{data_dir}", d->data_dir},
+        {"{peer_urls}", d->peer_urls},
+        {"{stored}", d->stored},
+        {"{other_list}", d->other_list},
         {"{repo_url}", d->repo_url},
         {"{repo_detail}", d->repo_detail},
         {"{newest}", d->newest},

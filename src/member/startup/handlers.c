@@ -92,7 +92,7 @@ static void on_health(void *arg, struct net_http_req *req)
                              : SLICE_LIT("{\"health\":\"false\",\"reason\":\"JOINING\"}"));
 }
 
-/* Fails every gRPC call with UNAVAILABLE, so that clients retry or use another endpoint. The
+/* Fails every gRPC call with UNAVAILABLE, so that clients retry. The
  * message has the first reason for waiting; /readyz has all of them. */
 static void on_call(void *arg, struct grpc_error *e)
 {
@@ -166,6 +166,11 @@ int startup_listen(struct startup *st)
                      member_urls, st);
     memcpy(st->health_handlers, health_handlers, sizeof(health_handlers));
     st->net = net_server_create(&o);
+    /* etcd's Go client does not retry a rejected write elsewhere. A sole machine's clients have no
+     * other endpoint, so they get the error, which explains the wait. */
+    if (st->facts.has_join_list && strchr(st->member->initial_cluster, ',') != NULL) {
+        net_server_withdraw(st->net);
+    }
     return node_listen_early(st->options.config, st->net, &st->peer_handler, st->health_handlers,
                              STARTUP_HEALTH_HANDLERS, st->error);
 }

@@ -54,9 +54,11 @@ static bool has_entry(const struct restore_staging *dirs, enum data_dir_entry en
 enum startup_state startup_inspect(const struct restore_staging *dirs)
 {
     enum startup_state state = member_files_inspect(dirs);
+    if (has_entry(dirs, DATA_DIR_STANDBY) || has_entry(dirs, DATA_DIR_PROMOTED)) {
+        return STARTUP_STANDBY; /* even without data, because a new member would inherit the mark */
+    }
     if (state != STARTUP_EMPTY) {
-        bool is_standby = has_entry(dirs, DATA_DIR_STANDBY) || has_entry(dirs, DATA_DIR_PROMOTED);
-        return is_standby ? STARTUP_STANDBY : state;
+        return state;
     }
     struct buf plan = BUF_INIT;
     if (restore_staging_read_plan(dirs, &plan) != ERR_NOT_FOUND) {

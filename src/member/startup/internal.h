@@ -18,6 +18,10 @@ enum {
     STARTUP_LIST_PERIOD_MS = 5000, /* between two listings of the repository */
 };
 
+#define STARTUP_NEVER_SERVED                                                                       \
+    "is a member that has never served and has no keys. Start the members that have data. If "     \
+    "there are none, stop that member, move its data directory aside, and start it again"
+
 /* What a running member reports about its cluster and about this machine. */
 struct startup_live_peer {
     const char *url;     /* of the responding member; NULL: none is running */
@@ -37,7 +41,7 @@ struct startup_peer {
     struct net_request_handle *request;
     char *name;
     struct strv urls;
-    bool is_excluded;
+    enum restore_barrier_role role;
     enum restore_barrier_peer_state state;
     struct buf body; /* its /cairn/restore response; `status` borrows from it */
     struct restore_barrier_status status;
@@ -58,6 +62,7 @@ struct startup {
     uint64_t flags_cluster_id; /* the IDs that a bootstrap would use; 0: the flags are invalid */
     uint64_t flags_member_id;
     bool had_data_dir;  /* before this start */
+    struct buf stored;  /* see struct startup_details */
     struct buf *error;  /* why the startup fails */
     struct buf reason;  /* why it waits */
     struct buf failure; /* of the database, or of the last restore or bootstrap */

@@ -142,7 +142,7 @@ static int repositories_open(struct startup *st)
     st->fetch.store = o->store;
     st->fetch.on_progress = startup_on_progress;
     st->fetch.arg = st;
-    if (err == 0 && st->is_clone) {
+    if (err == 0 && st->is_clone && o->store == NULL) {
         err = repository_open(st, "--restore-from", o->restore_from, &st->fetch.store);
     }
     struct backup_fetch *own = st->is_clone ? &st->destination : &st->fetch;
@@ -289,7 +289,23 @@ static void observe_with_initial_flags(struct startup *st)
     }
 }
 
-/* The repository is read only while no member responds, so that it cannot delay an admission. */
+/* Returns what the repository of --restore-from shows about the running cluster. */
+static enum startup_peers source_compare(struct startup *st)
+{
+    (void)startup_repository_refresh(st, false);
+    if (st->facts.repo == STARTUP_REPO_UNREACHABLE || st->timeline_count == 0) {
+        return STARTUP_PEERS_MAYBE_SOURCE;
+    }
+    for (size_t i = 0; i < st->timeline_count; i++) {
+        if (st->timelines[i].timeline.cluster_id == st->live.cluster_id) {
+            return STARTUP_PEERS_SOURCE;
+        }
+    }
+    return STARTUP_PEERS_RUNNING;
+}
+
+/* Without --restore-from, the repository is read only while no member responds, so that it cannot
+ * delay an admission. */
 static void observe_with_join_list(struct startup *st)
 {
     bool is_requested = startup_bootstrap_take_request(st);
@@ -300,7 +316,12 @@ static void observe_with_join_list(struct startup *st)
         buf_clear(&st->backup_members);
         startup_poll_peers(st); /* to see a member that has written to the repository */
     }
-    st->repo_refresh_ms = st->live.url != NULL ? 0 : st->repo_refresh_ms;
+    if (st->facts.peers == STARTUP_PEERS_RUNNING && st->has_restore_from &&
+        st->facts.mode == STARTUP_MODE_RESTORE) {
+        st->facts.peers = source_compare(st);
+    } else if (st->live.url != NULL) {
+        st->repo_refresh_ms = 0;
+    }
     startup_bootstrap_assess(st, is_requested);
 }
 

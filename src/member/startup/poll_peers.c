@@ -40,21 +40,23 @@ static bool has_peer(const struct startup *st, const char *name)
     return has;
 }
 
-static void peers_add(struct startup *st, const char *cluster, bool is_excluded)
+static void peers_add(struct startup *st, const char *cluster, enum restore_barrier_role role)
 {
     struct initial_cluster ic = {0};
-    struct buf ignored = BUF_INIT;
-    if (initial_cluster_parse(cluster, &ic, &ignored) == 0) {
+    struct strv lost = {0};
+    strv_split(&lost, role == BARRIER_ROLE_LISTED ? st->options.without : "", ',');
+    if (initial_cluster_parse(cluster, &ic, NULL) == 0) {
         for (size_t i = 0; i < ic.count && st->peer_count < BARRIER_MEMBERS_MAX; i++) {
             if (!has_peer(st, ic.items[i].name) && ic.items[i].urls.count > 0) {
                 struct startup_peer *peer = &st->peers[st->peer_count++];
-                *peer = (struct startup_peer){.owner = st, .is_excluded = is_excluded};
+                *peer = (struct startup_peer){.owner = st};
+                peer->role = strv_contains(&lost, ic.items[i].name) ? BARRIER_ROLE_OTHER : role;
                 peer->name = mem_strdup(ic.items[i].name);
                 strv_copy(&peer->urls, &ic.items[i].urls);
             }
         }
     }
-    buf_deinit(&ignored);
+    strv_deinit(&lost);
     initial_cluster_deinit(&ic);
 }
 
@@ -98,31 +100,50 @@ static void find_added_settings(struct startup_peer *peer, const struct membersh
     mem_free(self.name);
 }
 
+static void members_note(struct startup_peer *peer, uint64_t cluster_id,
+                         const struct membership *ms)
+{
+    peer->state = BARRIER_PEER_RUNNING;
+    peer->live = (struct startup_live_peer){.url = peer->urls.items[0], .cluster_id = cluster_id};
+    for (size_t i = 0; i < ms->count; i++) {
+        const struct member *m = &ms->members[i];
+        peer->live.is_serving = peer->live.is_serving || m->client_urls.count > 0;
+        if (member_has_any_peer_url(m, peer->owner->options.peer_urls)) {
+            peer->live.member_id = m->id;
+            peer->live.is_started = member_is_started(m);
+            peer->live.is_learner = m->is_learner;
+            peer->live.is_published = m->client_urls.count > 0;
+        }
+    }
+    find_added_settings(peer, ms);
+}
+
+/* With --join, a member of a cluster that lacks its entry counts as silent. */
 static void on_members(void *arg, const struct net_response *a)
 {
     struct startup_peer *peer = arg;
     ensure(peer->state == BARRIER_PEER_UNREACHABLE);
     struct membership ms;
-    if (a->err == 0 && a->status == 200 && a->cluster_id != 0 &&
-        member_list_parse(a->body, &ms) == 0) {
-        peer->state = BARRIER_PEER_RUNNING;
-        peer->live =
-            (struct startup_live_peer){.url = peer->urls.items[0], .cluster_id = a->cluster_id};
-        for (size_t i = 0; i < ms.count; i++) {
-            const struct member *m = &ms.members[i];
-            peer->live.is_serving = peer->live.is_serving || m->client_urls.count > 0;
-            if (member_has_any_peer_url(m, peer->owner->options.peer_urls)) {
-                peer->live.member_id = m->id;
-                peer->live.is_started = member_is_started(m);
-                peer->live.is_learner = m->is_learner;
-                peer->live.is_published = m->client_urls.count > 0;
-            }
-        }
-        find_added_settings(peer, &ms);
-        membership_deinit(&ms);
-    } else {
+    if (a->err != 0 || a->status != 200 || a->cluster_id == 0 ||
+        member_list_parse(a->body, &ms) != 0) {
         autopilot_failure_describe(a, &peer->failure);
+        poll_done(peer);
+        return;
     }
+    const struct member *named = membership_find_name(&ms, peer->name);
+    if (!peer->owner->facts.has_join_list ||
+        (named != NULL && member_has_any_peer_url(named, &peer->urls))) {
+        members_note(peer, a->cluster_id, &ms);
+    } else if (ms.count == 0) {
+        buf_append_cstr(&peer->failure, STARTUP_NEVER_SERVED);
+    } else {
+        buf_printf(&peer->failure,
+                   "the cluster %" PRIx64
+                   " responds there, but has no started member with this name and URL. "
+                   "Compare --join with `cairnctl member list`",
+                   a->cluster_id);
+    }
+    membership_deinit(&ms);
     poll_done(peer);
 }
 
@@ -207,11 +228,12 @@ void startup_poll_peers(struct startup *st)
     startup_peers_free(st);
     if (st->is_staged) {
         buf_append_slice(&members, st->staged.plan.members);
-        peers_add(st, buf_cstr(&members), false);
+        peers_add(st, buf_cstr(&members), BARRIER_ROLE_PLANNED);
     }
-    peers_add(st, st->member->initial_cluster, st->is_staged);
+    peers_add(st, st->member->initial_cluster,
+              st->facts.has_join_list ? BARRIER_ROLE_LISTED : BARRIER_ROLE_OTHER);
     if (!st->is_staged && st->backup_members.len > 0) {
-        peers_add(st, buf_cstr(&st->backup_members), false);
+        peers_add(st, buf_cstr(&st->backup_members), BARRIER_ROLE_OTHER);
     }
     buf_deinit(&members);
     st->requests_in_flight = st->peer_count;

@@ -157,7 +157,7 @@ struct restore_barrier startup_barrier_of(const struct startup *st,
         const struct startup_peer *o = &st->peers[i];
         peers[i] = (struct restore_barrier_peer){.name = o->name,
                                                  .url = o->urls.items[0],
-                                                 .is_excluded = o->is_excluded,
+                                                 .role = o->role,
                                                  .state = o->state,
                                                  .plan = o->status.plan,
                                                  .objects_done = o->status.objects_done,

@@ -8,6 +8,7 @@
  */
 #include "base/log.h"
 #include "driver/resync_marker.h"
+#include "membership/initial_cluster.h"
 #include "startup/internal.h"
 
 enum { REPORT_PERIOD_MS = 10000 };
@@ -70,6 +71,10 @@ static int disk_inspect(struct startup *st)
                  "starting with it");
         st->is_staged = false;
     }
+    if (st->result->has_data && f->has_join_list) {
+        f->identity = startup_identify(&st->staging, st->member->name, st->member->initial_cluster,
+                                       &st->stored);
+    }
     if (st->result->has_data || f->has_standby_source) {
         return 0;
     }
@@ -99,6 +104,8 @@ static void explain(struct startup *st, enum startup_row row, struct buf *out)
     struct startup_details d = {.name = st->member->name,
                                 .peer_urls = buf_cstr(&urls),
                                 .data_dir = st->member->data_dir,
+                                .stored = buf_cstr(&st->stored),
+                                .other_list = st->options.replaced_list,
                                 .repo_url = st->fetch.store == NULL ? "" : st->fetch.store->url,
                                 .repo_detail = buf_cstr(&st->repo_detail),
                                 .newest = buf_cstr(&st->repo_newest),
@@ -111,18 +118,29 @@ static void explain(struct startup *st, enum startup_row row, struct buf *out)
 
 /* ---- actions ---- */
 
-static int member_open(struct startup *st)
+static void staging_clear(struct startup *st)
 {
     struct buf cause = BUF_INIT;
-    startup_stop_listening(st);
     if (restore_staging_clear(&st->staging, &cause) != 0) {
         log_warn("cannot remove the files of an earlier restore",
                  LOG_STR("error", buf_cstr(&cause)));
     }
-    buf_clear(&cause);
+    buf_deinit(&cause);
+}
+
+static int member_open(struct startup *st)
+{
+    struct buf cause = BUF_INIT;
+    startup_stop_listening(st);
+    if (st->result->has_data) { /* first, because the start may need the space */
+        staging_clear(st);
+    }
     st->options.config->driver.must_exist = st->result->has_data;
     int err = st->options.open_member(st->options.arg, &cause);
     st->is_open = err == 0;
+    if (st->is_open && !st->result->has_data) { /* a failed first start keeps a staged member */
+        staging_clear(st);
+    }
     if (err == ERR_DATABASE && st->result->has_data) {
         st->facts.database = STARTUP_DATABASE_UNUSABLE;
         buf_clear(&st->failure);
@@ -144,6 +162,15 @@ static int standby_open(struct startup *st)
     st->facts.state = STARTUP_STANDBY;
     st->facts.is_standby_open = st->result->has_data = true;
     return err;
+}
+
+static int set_aside(struct startup *st)
+{
+    st->result->has_data = false;
+    st->facts.identity = STARTUP_IDENTITY_UNKNOWN;
+    st->facts.database = STARTUP_DATABASE_UNTRIED;
+    buf_clear(&st->stored);
+    return startup_set_aside(&st->staging, st->error);
 }
 
 static int admission_request(struct startup *st)
@@ -179,6 +206,7 @@ static int perform(struct startup *st, enum startup_row row)
         }
         return member_open(st);
     case STARTUP_RESYNC: startup_resync(st); return 0;
+    case STARTUP_SET_ASIDE: return set_aside(st);
     case STARTUP_OPEN_STANDBY:
     case STARTUP_SEED: return standby_open(st);
     case STARTUP_REQUEST_ADMISSION: return admission_request(st);
@@ -215,7 +243,7 @@ static void destroy(struct startup *st)
 {
     struct buf *texts[] = {&st->settings,    &st->plan,           &st->status,  &st->repo_newest,
                            &st->repo_detail, &st->backup_members, &st->failure, &st->problem,
-                           &st->refusal,     &st->reason};
+                           &st->refusal,     &st->reason,         &st->stored};
     startup_stop_listening(st);
     startup_peers_free(st);
     startup_repositories_close(st);
@@ -241,6 +269,10 @@ int startup_run(const struct startup_options *options, struct startup_result *ou
                                .is_existing_cluster = config->driver.is_existing_cluster,
                                .has_standby_source = options->has_standby_source,
                                .may_resync = options->repairs && !config->driver.force_new_cluster};
+    st->facts.has_other_list =
+        options->replaced_list[0] != '\0' &&
+        initial_cluster_overlap(options->replaced_list, config->driver.initial_cluster) !=
+            INITIAL_OVERLAP_ALL;
     *out = (struct startup_result){0};
     int err = 0;
     while (!st->is_open && err == 0 && (err = facts_update(st)) == 0) {
@@ -248,6 +280,11 @@ int startup_run(const struct startup_options *options, struct startup_result *ou
         buf_clear(&st->reason);
         err = perform(st, row);
         st->facts.is_observed = row == STARTUP_ROW_OBSERVE;
+    }
+    if (err == 0 && st->facts.has_other_list) {
+        log_warn("--join lacks a member of --initial-cluster, so this machine could not rejoin "
+                 "after losing its disk; remove the setting that is out of date",
+                 LOG_STR("initial-cluster", options->replaced_list));
     }
     destroy(st);
     return err;

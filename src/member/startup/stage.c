@@ -11,6 +11,7 @@
 #include "backup/recovery/restored_cluster.h"
 #include "base/thread_role.h"
 #include "base/log.h"
+#include "membership/initial_cluster.h"
 #include "schema/compat_pin.h"
 
 /* ---- listing the repositories ---- */
@@ -132,6 +133,14 @@ static int members_find(struct startup *st, const char *file, struct buf *out)
     } else {
         err = restore_members_read(st->env->disk, file, out, st->error);
     }
+    if (err == 0 && st->facts.has_join_list &&
+        initial_cluster_overlap(buf_cstr(out), given) == INITIAL_OVERLAP_NONE) {
+        buf_printf(st->error,
+                   "the backup belongs to other machines, %s. If their cluster is another one, set "
+                   "CAIRN_BACKUP_TO to a repository of this cluster's own",
+                   buf_cstr(out));
+        err = ERR_INVALID;
+    }
     return err != 0 ? err : restore_members_resolve(out, given, st->options.without, st->error);
 }
 
@@ -152,8 +161,9 @@ static int cluster_derive(struct startup *st, const char *file, const struct bac
     }
     if (err == ERR_INVALID && !st->has_restore_from) {
         buf_printf(st->error,
-                   ". To rename or resize the cluster to the members of ETCD_INITIAL_CLUSTER, set "
+                   ". To move, rename or resize the cluster to the members of %s, set "
                    "CAIRN_RESTORE_FROM to the URL of the repository, %s",
+                   st->facts.has_join_list ? "CAIRN_JOIN" : "ETCD_INITIAL_CLUSTER",
                    st->fetch.store->url);
     }
     if (err == 0 && st->is_clone) {

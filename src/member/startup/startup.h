@@ -17,6 +17,7 @@
 
 #include "backup/recovery/fetch.h"
 #include "node/node.h"
+#include "startup/identity.h"
 #include "startup/inspect.h"
 
 /* What the startup has done so far. */
@@ -36,13 +37,14 @@ struct startup_options {
     const struct strv *peer_urls; /* --initial-advertise-peer-urls */
     struct env_wait wait;
 
-    const char *restore;      /* --restore */
-    const char *restore_from; /* --restore-from */
-    const char *without;      /* --restore-without */
-    const char *key_file;     /* --restore-key-file */
-    uint64_t abandon;         /* --restore-abandon */
-    int64_t start_revision;   /* --restore-start-revision */
-    bool allows_plaintext;    /* --restore-allow-plaintext */
+    const char *replaced_list; /* the --initial-cluster that --join has replaced */
+    const char *restore;       /* --restore */
+    const char *restore_from;  /* --restore-from */
+    const char *without;       /* --restore-without */
+    const char *key_file;      /* --restore-key-file */
+    uint64_t abandon;          /* --restore-abandon */
+    int64_t start_revision;    /* --restore-start-revision */
+    bool allows_plaintext;     /* --restore-allow-plaintext */
     bool allows_unauthenticated;
     bool repairs;            /* --repair */
     bool has_standby_source; /* --standby-of */
@@ -57,7 +59,7 @@ struct startup_options {
     bool (*is_canceled)(void *arg);
     int (*disk_free)(const char *path, uint64_t *out_bytes); /* as in struct backup_fetch */
     /* For simulations: true acts like a call of cairnpb.Bootstrap/Start; `store` replaces
-     * --backup-to. */
+     * --restore-from, or else --backup-to. */
     bool (*is_bootstrap_requested)(void *arg);
     struct objstore *store;
     void *arg;

@@ -8,6 +8,8 @@
 
 #include "base/log.h"
 #include "base/url.h"
+#include "membership/initial_cluster.h"
+#include "os/os.h"
 #include "tls/pki.h"
 
 enum {
@@ -131,6 +133,32 @@ static void add_node_name(struct strv *hosts, const char *name)
     }
 }
 
+/* Peers require the address that a connection comes from. On a machine with several addresses, the
+ * kernel may choose another one than the advertised one. */
+static void add_source_addresses(struct strv *hosts, const struct config *c)
+{
+    struct initial_cluster ic = {0};
+    struct strv peers = {0};
+    struct buf ignored = BUF_INIT;
+    bool is_valid =
+        initial_cluster_parse(flag_text(c->flags, FLAG_ID_INITIAL_CLUSTER), &ic, NULL) == 0;
+    for (size_t i = 0; is_valid && i < ic.count; i++) {
+        if (strcmp(ic.items[i].name, flag_text(c->flags, FLAG_ID_NAME)) != 0) {
+            (void)!add_url_hosts(&peers, &ic.items[i].urls, &ignored);
+        }
+    }
+    for (size_t i = 0; i < peers.count; i++) {
+        char source[OS_HOST_NAME_MAX];
+        if (os_source_address(peers.items[i], source, sizeof(source)) == 0 &&
+            !strv_contains(hosts, source)) {
+            strv_add(hosts, slice_cstr(source));
+        }
+    }
+    buf_deinit(&ignored);
+    strv_deinit(&peers);
+    initial_cluster_deinit(&ic);
+}
+
 static int collect_hosts(struct cert_renewal *p, const struct config *c, struct buf *error)
 {
     const struct strv *urls[PKI_SIDES][3] = {
@@ -149,6 +177,7 @@ static int collect_hosts(struct cert_renewal *p, const struct config *c, struct 
                        : pki_hosts_add_list(hosts, flag_text(c->flags, FLAG_ID_PKI_EXTRA_HOSTS),
                                             "pki-extra-hosts", error);
     }
+    add_source_addresses(&p->identities[PKI_PEER_CA].request.hosts, c);
     return err;
 }
 

@@ -253,6 +253,7 @@ void flags_deinit(struct flags *f)
     for (size_t i = 0; i < FLAG_REMOVED_COUNT; i++) {
         mem_free(f->removed[i].text);
     }
+    mem_free(f->replaced_list);
     strv_deinit(&f->command_names);
     strv_deinit(&f->unknown_keys);
     *f = (struct flags){0};

@@ -99,6 +99,7 @@ struct flags {
     const struct compat_rules *syntax;
     bool is_etcd_name; /* with the syntax of 3.5: ignore the variables of later flags, as it does */
     struct flag_value removed[FLAG_REMOVED_COUNT]; /* `text` is NULL if it was not given */
+    char *replaced_list;       /* the --initial-cluster that --join has replaced, or NULL */
     struct strv command_names; /* flag names used on the command line, without duplicates */
     struct strv unknown_keys;  /* ignored keys of the file, at most FLAG_UNKNOWN_KEYS_MAX */
 };

@@ -104,6 +104,9 @@ static int flags_set(struct flags *f, const struct join_list *list, struct buf *
         buf_printf(error, " or write this machine's entry as %s=HOST", name);
         return ERR_INVALID;
     }
+    if (flag_is_given(f, FLAG_ID_INITIAL_CLUSTER) && f->replaced_list == NULL) {
+        f->replaced_list = mem_strdup(flag_text(f, FLAG_ID_INITIAL_CLUSTER));
+    }
     struct buf cluster = BUF_INIT;
     join_list_initial_cluster(list, scheme, &cluster);
     int err = peer_flags_set(f, self, scheme, error);

@@ -61,7 +61,9 @@ static bool has_entry(struct ctl *c, const Etcdserverpb__MemberListResponse *lis
 {
     const char *url = ctl_pki_path(c, "https://%s:%u", e->host, e->peer_port);
     for (size_t i = 0; i < list->n_members; i++) {
-        if (list->members[i]->n_peerurls > 0 && strcmp(list->members[i]->peerurls[0], url) == 0) {
+        const Etcdserverpb__Member *m = list->members[i];
+        if (m->n_peerurls > 0 && strcmp(m->peerurls[0], url) == 0 &&
+            strcmp(m->name, e->name) == 0) {
             return true;
         }
     }

@@ -4,6 +4,8 @@
  */
 #include "ctl/install.h"
 
+#include <inttypes.h>
+
 #include "base/json.h"
 #include "ctl/backup.h"
 #include "ctl/bootstrap.h"
@@ -197,30 +199,31 @@ static int connection_prepare(struct install_plan *p)
 struct probe {
     struct ctl *c;
     bool is_done;
-    bool has_response;
+    bool is_ok;
 };
 
 static void on_probed(void *arg, const struct net_response *response)
 {
     struct probe *p = arg;
     p->is_done = true;
-    p->has_response = response->err == 0;
+    p->is_ok = response->err == 0 && response->status == 200;
     p->c->runner.stop(p->c->runner.arg);
 }
 
-static bool is_alive(struct ctl *c)
+/* Returns true if the machine at `url` responds to a GET of `path` with 200. */
+static bool responds(struct ctl *c, const char *url, const char *path)
 {
     struct probe p = {.c = c};
     struct strv urls = {0};
     struct net_tls_profile tls;
     net_tls_profile_init(&tls, c->tls.context);
     tls.alpn = "http/1.1";
-    strv_add(&urls, c->endpoints[0]);
+    strv_add(&urls, slice_cstr(url));
     (void)net_request_start(&(struct net_request){.env = c->env,
                                                   .tls = &tls.factory,
                                                   .urls = &urls,
                                                   .method = "GET",
-                                                  .path = "/livez",
+                                                  .path = path,
                                                   .url_timeout_ms = PROBE_TIMEOUT_MS,
                                                   .on_response = on_probed,
                                                   .arg = &p});
@@ -228,7 +231,7 @@ static bool is_alive(struct ctl *c)
         c->runner.run(c->runner.arg);
     }
     strv_deinit(&urls);
-    return p.has_response;
+    return p.is_ok;
 }
 
 static int start_await(struct install_plan *p)
@@ -237,7 +240,7 @@ static int start_await(struct install_plan *p)
     const char *url = ctl_cstr(c, c->endpoints[0]);
     uint64_t end_ms = env_mono_ms(c->env) + START_MS;
     ctl_flush(c);
-    while (!is_alive(c)) {
+    while (!responds(c, url, "/livez")) {
         if (env_mono_ms(c->env) >= end_ms) {
             return cli_fail(&c->fail, CLI_RC_ERROR,
                             "cairn.service is enabled, but does not respond at %s after %d s. Run "
@@ -247,6 +250,46 @@ static int start_await(struct install_plan *p)
         ctl_sleep(c, PROBE_PAUSE_MS);
     }
     buf_printf(&c->out, "Started %s at %s\n", p->self->name, url);
+    return 0;
+}
+
+/* A machine that waits has no /version. A member with data may be needed for the quorum, so it
+ * waits only for a cluster that already has one. */
+static bool is_cluster_running(struct install_plan *p)
+{
+    bool is_running = false;
+    for (size_t i = 0; !is_running && i < p->list.count; i++) {
+        const struct join_entry *e = &p->list.items[i];
+        is_running = e != p->self &&
+                     responds(p->c, client_url(p->c, e), p->has_data ? "/health" : "/version");
+    }
+    return is_running;
+}
+
+/* The caller may stop the next machine as soon as this returns. */
+static int vote_await(struct install_plan *p)
+{
+    struct ctl *c = p->c;
+    const char *url = ctl_cstr(c, c->endpoints[0]);
+    uint64_t wait_ms = (uint64_t)cli_number(c->cli, "wait") / 1000000,
+             start_ms = env_mono_ms(c->env);
+    buf_printf(&c->out,
+               "The cluster is running. Waiting until %s votes; `systemctl status cairn` shows the "
+               "progress.\n",
+               p->self->name);
+    ctl_flush(c);
+    while (!responds(c, url, "/health?exclude=NOSPACE")) {
+        if (env_mono_ms(c->env) - start_ms >= wait_ms) {
+            return cli_fail(
+                &c->fail, CLI_RC_ERROR,
+                "%s is not a healthy voter after %" PRIu64
+                " s, so do not stop another member yet. `systemctl status cairn` gives the reason. "
+                "It keeps trying; run this command again to wait longer",
+                p->self->name, wait_ms / 1000);
+        }
+        ctl_sleep(c, PROBE_PAUSE_MS);
+    }
+    buf_printf(&c->out, "%s is a voter.\n", p->self->name);
     return 0;
 }
 
@@ -271,15 +314,18 @@ static int backup_verify(struct ctl *c)
 static int cluster_create(struct install_plan *p)
 {
     struct ctl *c = p->c;
-    if (!cli_bool(c->cli, "bootstrap")) {
-        buf_append_cstr(
-            &c->out, p->has_data ? ""
-                                 : "It joins the cluster if one is running. For a new cluster, "
-                                   "install the other machines, the last one with --bootstrap.\n");
-        return 0;
+    bool is_running = is_cluster_running(p);
+    int rc = is_running ? vote_await(p) : 0;
+    if (rc != 0 || !cli_bool(c->cli, "bootstrap")) {
+        buf_append_cstr(&c->out,
+                        p->has_data || is_running
+                            ? ""
+                            : "No other member responds, so it waits. For a new cluster, "
+                              "install the other machines, the last one with --bootstrap.\n");
+        return rc;
     }
     ctl_flush(c);
-    int rc = ctl_bootstrap(c, &p->list);
+    rc = ctl_bootstrap(c, &p->list);
     return rc != 0 || !p->has_backup ? rc : backup_verify(c);
 }
 

@@ -6,8 +6,10 @@
 #include "ctl/install.h"
 #include "ctl/pki_cmd.h"
 #include "env/data_dir.h"
+#include "membership/initial_cluster.h"
 #include "objstore/objstore.h"
 #include "os/os.h"
+#include "startup/identity.h"
 #include "startup/inspect.h"
 #include "utl/settings.h"
 
@@ -349,31 +351,42 @@ static int pki_plan(struct install_plan *p)
 
 /* ---- the data directory ---- */
 
-/* Existing data may be of another cluster, such as a trial of a single member. */
-static int data_check(struct install_plan *p, const char *dir, const char *db)
+/* Existing data may be another member's, or of another cluster, such as a trial of a single member.
+ * Unlike the server, `install` expects no change of address. */
+static int data_check(struct install_plan *p, const struct restore_staging *dirs, const char *list)
 {
-    struct buf members = BUF_INIT, error = BUF_INIT;
-    const char *entry =
-        ctl_pki_path(p->c, ",%s=https://%s:%u,", p->self->name, p->self->host, p->self->peer_port);
+    struct buf stored = BUF_INIT;
+    enum startup_identity identity = startup_identify(dirs, p->self->name, list, &stored);
     int rc = 0;
-    if (restore_members_read(p->c->env->disk, db, &members, &error) != 0) {
+    if (identity == STARTUP_IDENTITY_UNKNOWN) {
         /* An installed member that is running holds the lock. */
         rc = install_plan_setting(p, "CAIRN_JOIN")[0] != '\0'
                  ? 0
                  : FAIL(p,
-                        "%s has data whose members cannot be read (%s). If the member is running, "
-                        "stop "
+                        "%s has data whose member cannot be read. If the member is running, stop "
                         "it first. If its data is not needed, move the directory away",
-                        dir, buf_cstr(&error));
-    } else if (strstr(ctl_pki_path(p->c, ",%s,", buf_cstr(&members)), entry) == NULL) {
+                        dirs->data_dir);
+    } else if (identity != STARTUP_IDENTITY_OWN && identity != STARTUP_IDENTITY_REMOVED) {
         rc = FAIL(p,
-                  "%s has the data of a cluster with the members %s, which does not match --join. "
+                  "%s has the data of the member %s, which does not match this machine's entry in "
+                  "--join. "
                   "Nothing was changed. If that data is not needed, move the directory away",
-                  dir, buf_cstr(&members));
+                  dirs->data_dir, buf_cstr(&stored));
     }
-    buf_deinit(&members);
-    buf_deinit(&error);
+    buf_deinit(&stored);
     return rc;
+}
+
+/* The server would refuse these settings, but only after they were installed. */
+static int lists_check(struct install_plan *p, const char *list)
+{
+    const char *initial = install_plan_setting(p, "ETCD_INITIAL_CLUSTER");
+    return initial[0] == '\0' || initial_cluster_overlap(initial, list) == INITIAL_OVERLAP_ALL
+               ? 0
+               : FAIL(p,
+                      "--join lacks a member of ETCD_INITIAL_CLUSTER=%s in " MEMBER_SETTINGS_FILE
+                      ". Nothing was changed. Correct --join, or remove that line",
+                      initial);
 }
 
 /* Appends the setting that lets the service write to a directory outside its state directory. */
@@ -401,11 +414,12 @@ static int data_plan(struct install_plan *p)
         return FAIL(p, "ETCD_DATA_DIR and ETCD_WAL_DIR in " MEMBER_SETTINGS_FILE
                        " must be absolute paths without spaces or special characters");
     }
-    char *db = data_dir_path(dir, DATA_DIR_DB);
+    struct buf list = BUF_INIT;
+    join_list_initial_cluster(&p->list, "https", &list);
     const struct restore_staging dirs = {p->c->env->disk, os_append_errno, dir, wal, false};
     p->has_data = startup_has_data(startup_inspect(&dirs));
-    int rc = p->has_data ? data_check(p, dir, db) : 0;
-    mem_free(db);
+    int rc = p->has_data ? data_check(p, &dirs, buf_cstr(&list)) : lists_check(p, buf_cstr(&list));
+    buf_deinit(&list);
     struct buf drop_in = BUF_INIT;
     buf_printf(&drop_in, "[Unit]\nRequiresMountsFor=%s%s%s\n", dir, wal[0] != '\0' ? " " : "", wal);
     rc = rc != 0 ? rc : directory_allow(p, dir, &drop_in);

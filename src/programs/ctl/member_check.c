@@ -14,7 +14,8 @@ static bool is_listed(struct ctl *c, const struct join_list *list, const Etcdser
     const char *address = m->n_peerurls == 1 ? strstr(m->peerurls[0], "://") : NULL;
     for (size_t i = 0; address != NULL && i < list->count; i++) {
         const struct join_entry *e = &list->items[i];
-        if (strcmp(address, ctl_pki_path(c, "://%s:%u", e->host, e->peer_port)) == 0) {
+        if (strcmp(address, ctl_pki_path(c, "://%s:%u", e->host, e->peer_port)) == 0 &&
+            (m->name[0] == '\0' || strcmp(m->name, e->name) == 0)) {
             return true;
         }
     }
@@ -32,7 +33,9 @@ static int members_check(struct ctl *c, const struct join_list *list,
         }
         if (rc == 0) {
             rc = cli_fail(&c->fail, CLI_RC_ERROR, "the list omits members of the cluster:");
-            buf_append_cstr(&c->advice, "  Add them to the list, or remove them first:\n");
+            buf_append_cstr(
+                &c->advice,
+                "  List them with exactly these names and addresses, or remove them first:\n");
         }
         const char *name = m->name[0] != '\0' ? m->name : ctl_pki_path(c, "%" PRIx64, m->id);
         buf_printf(&c->fail.text, " %s (%s)", name, m->n_peerurls > 0 ? m->peerurls[0] : "");

@@ -83,6 +83,7 @@ struct server {
     size_t alarm_count;
     struct core_quota_set quota; /* the request that applies a reloaded quota flag */
     bool must_restart;
+    bool is_removed;
     bool is_setting_quota;
     int64_t reloaded_quota_bytes; /* the flag at the last reload */
     /* slow requests in the current second */

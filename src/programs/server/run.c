@@ -338,6 +338,7 @@ static int start_member(struct server_run *r)
         .config = &r->config.server.member,
         .peer_urls = &r->config.advertise_peer_urls,
         .wait = os_wait(r->env),
+        .replaced_list = f->replaced_list == NULL ? "" : f->replaced_list,
         .restore = flag_text(f, FLAG_ID_RESTORE),
         .restore_from = flag_text(f, FLAG_ID_RESTORE_FROM),
         .without = flag_text(f, FLAG_ID_RESTORE_WITHOUT),
@@ -396,8 +397,13 @@ int server_run(struct server_run *r)
     r->step = "running";
     os_loop_run(r->env);
     r->must_restart = server_must_restart(r->server);
+    bool is_removed = server_is_removed(r->server);
     server_destroy(r->server);
     r->server = NULL;
+    if (is_removed && r->config.server.member.has_join_list) {
+        const struct restore_staging dirs = startup_directories(&r->config.server.member);
+        r->must_restart = startup_removal_record(&dirs);
+    }
     standby_close(r->config.server.standby);
     config_log_closing(&r->config, "closed etcd server");
     return r->rc;

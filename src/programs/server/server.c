@@ -42,8 +42,7 @@ static void on_standby_switched(void *arg)
 static void on_serving(void *arg)
 {
     struct server *s = arg;
-    server_notify_init();
-    status_notify_start_watchdog(&s->status);
+    status_notify_serving(&s->status);
     if (s->config.standby != NULL) {
         standby_start(s->config.standby, s->member, on_standby_switched, s);
     }
@@ -110,9 +109,15 @@ static void on_join_change(void *arg, const struct autopilot_change *change)
     audit_join(&((struct server *)arg)->audit, change);
 }
 
+static void on_removed(void *arg)
+{
+    ((struct server *)arg)->is_removed = true;
+}
+
 static const struct node_events events = {
     .on_serving = on_serving,
     .on_ended = on_ended,
+    .on_removed = on_removed,
     .on_call = server_call_started,
     .on_handled = server_call_handled,
     .on_conditions = server_conditions,
@@ -266,6 +271,11 @@ void server_stop(struct server *s)
 bool server_must_restart(const struct server *s)
 {
     return s->must_restart;
+}
+
+bool server_is_removed(const struct server *s)
+{
+    return s->is_removed;
 }
 
 void server_reload(struct server *s)

@@ -28,6 +28,8 @@ MUST_USE int server_create(const struct server_config *config, void (*on_end)(vo
 void server_stop(struct server *s);
 /* Returns true if the server stopped itself to complete a standby's reseed or promotion. */
 bool server_must_restart(const struct server *s);
+/* Returns true if the server stopped because its member was removed from the cluster. */
+bool server_is_removed(const struct server *s);
 /* Handles SIGHUP: reloads the TLS files and reopens the audit log. */
 void server_reload(struct server *s);
 /* Applies a reloaded quota flag. Does nothing if it is unchanged. If an earlier change is still in

@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "os/os.h"
 #include "peer/peer.h"
+#include "server/server.h"
 
 enum {
     POLL_MS = 1000,
@@ -56,15 +57,27 @@ static void on_watchdog_timer(struct env_timer *timer)
     s->env->exec->ops->timer_start(s->env->exec, timer, s->watchdog_interval_ms);
 }
 
-void status_notify_start_watchdog(struct status_notify *s)
+/* The first WATCHDOG=1 arms the watchdog, and the startup may block the event loop for minutes. */
+static void ready_notify(struct status_notify *s)
 {
+    if (!s->is_ready_due || node_is_joining(s->member)) {
+        return;
+    }
+    s->is_ready_due = false;
+    server_notify_init();
     const char *text = os_getenv("WATCHDOG_USEC");
     uint64_t timeout_ms = text == NULL ? 0 : strtoull(text, NULL, 10) / 1000;
-    if (timeout_ms > 0 && s->env != NULL) {
+    if (timeout_ms > 0) {
         s->watchdog_interval_ms = u64_max(timeout_ms / WATCHDOG_PINGS_PER_TIMEOUT, 1);
         s->watchdog_timer.fire = on_watchdog_timer;
         on_watchdog_timer(&s->watchdog_timer);
     }
+}
+
+void status_notify_serving(struct status_notify *s)
+{
+    s->is_ready_due = s->env != NULL;
+    ready_notify(s);
 }
 
 /* ---- with a leader ---- */
@@ -85,6 +98,8 @@ static void report_leader(struct status_notify *s, uint64_t leader)
                is_own ? "" : name_of(s, leader));
     if (node_stage(s->member) < NODE_SERVING) {
         buf_append_cstr(&status, ", catching up before serving clients");
+    } else if (node_is_joining(s->member)) {
+        buf_append_cstr(&status, ", waiting to become a voter");
     }
     set_status(s, &status);
 }
@@ -150,6 +165,7 @@ static void on_timer(struct env_timer *timer)
     if (node_stage(s->member) >= NODE_DRAINING) {
         return;
     }
+    ready_notify(s);
     if (driver_lost_files(node_parts(s->member)->driver) != NULL) {
         struct buf status = BUF_INIT;
         buf_append_cstr(&status,

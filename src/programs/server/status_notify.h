@@ -25,15 +25,16 @@ struct status_notify {
     uint64_t leaderless_ms; /* since when there is no leader; 0: there is one */
     uint64_t last_log_ms;
     struct buf status; /* the text last sent to systemd */
+    bool is_ready_due; /* it serves, and READY=1 was not sent yet */
     struct env_timer watchdog_timer;
     uint64_t watchdog_interval_ms;
 };
 
 /* Starts polling. `member` is borrowed until status_notify_stop. */
 void status_notify_start(struct status_notify *s, struct env *env, const struct node *member);
-/* Starts sending WATCHDOG=1 if systemd has set WATCHDOG_USEC. Call it after READY=1: the first
- * message arms the watchdog, and startup may block the event loop for minutes. */
-void status_notify_start_watchdog(struct status_notify *s);
+/* The member serves clients. Sends READY=1, with --join only once the member votes, and from then
+ * on WATCHDOG=1 if systemd has set WATCHDOG_USEC. */
+void status_notify_serving(struct status_notify *s);
 /* Stops polling. May be called on a zeroed struct that was never started. */
 void status_notify_stop(struct status_notify *s);
 

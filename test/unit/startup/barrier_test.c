@@ -71,10 +71,22 @@ static const struct barrier_row barrier_rows[] = {
      30,
      BARRIER_WAIT,
      "CAIRN_PEER_ALLOW_INSECURE_EXTENSIONS=true"},
-    {"one is excluded", AGREES, {.is_excluded = true}, 30, BARRIER_PROCEED, NULL},
+    {"one is excluded", AGREES, {.role = BARRIER_ROLE_OTHER}, 30, BARRIER_PROCEED, NULL},
+    {"one is only in --join, and silent",
+     AGREES,
+     {.role = BARRIER_ROLE_LISTED},
+     30,
+     BARRIER_WAIT,
+     "CAIRN_RESTORE_WITHOUT=m3"},
+    {"one is only in --join, and empty",
+     AGREES,
+     {.role = BARRIER_ROLE_LISTED, .state = BARRIER_PEER_WAITING},
+     30,
+     BARRIER_PROCEED,
+     NULL},
     {"one is excluded but has data",
      AGREES,
-     {.is_excluded = true, .state = BARRIER_PEER_RUNNING, .plan = {.cluster_id = 8}},
+     {.role = BARRIER_ROLE_OTHER, .state = BARRIER_PEER_RUNNING, .plan = {.cluster_id = 8}},
      30,
      BARRIER_REFUSE,
      "m3 (http://m3:2380): is running in cluster 8"},
@@ -258,7 +270,7 @@ static void view_poll(const struct world *w, size_t of, size_t by, struct restor
 {
     const struct machine *m = &w->machines[of];
     *out = (struct restore_barrier_peer){.name = "x", .url = "x"};
-    out->is_excluded = w->mutant == SILENT_IS_LOST;
+    out->role = w->mutant == SILENT_IS_LOST ? BARRIER_ROLE_OTHER : BARRIER_ROLE_PLANNED;
     if (!m->is_up || m->disk == DISK_EMPTY) {
         return;
     }

@@ -19,6 +19,7 @@ static const char *const actions[] = {
     [STARTUP_OBSERVE] = "read the repository and poll the peers",
     [STARTUP_START] = "start",
     [STARTUP_RESYNC] = "resync",
+    [STARTUP_SET_ASIDE] = "move its data aside, and decide as for an empty machine",
     [STARTUP_OPEN_STANDBY] = "start as a standby",
     [STARTUP_SEED] = "seed",
     [STARTUP_CREATE] = "create, after etcd's checks",
@@ -55,6 +56,8 @@ static void on_decide(void *is_listed, const struct script_cmd *cmd, struct buf 
     static const struct startup_details details = {.name = "m1",
                                                    .peer_urls = "http://m1:2380",
                                                    .data_dir = "DIR",
+                                                   .stored = "STORED",
+                                                   .other_list = "LIST",
                                                    .repo_url = "REPOSITORY",
                                                    .repo_detail = "DETAIL",
                                                    .newest = "revision 7",
@@ -66,6 +69,8 @@ static void on_decide(void *is_listed, const struct script_cmd *cmd, struct buf 
         .mode = choice(cmd, "restore", "refuse none latest"),
         .has_join_list = script_has(cmd, "join"),
         .is_existing_cluster = script_has(cmd, "join") || script_has(cmd, "existing"),
+        .has_other_list = script_has(cmd, "other-list"),
+        .identity = choice(cmd, "identity", "unknown own other-entry moved unlisted removed"),
         .has_repository = !script_has(cmd, "no-repository"),
         .has_standby_source = script_has(cmd, "standby-of"),
         .state = choice(cmd, "disk", "empty staged member standby wal database"),
@@ -77,7 +82,8 @@ static void on_decide(void *is_listed, const struct script_cmd *cmd, struct buf 
         .is_observed = script_has(cmd, "repo") || script_has(cmd, "peers"),
         .is_plan_running = script_has(cmd, "plan-running"),
         .repo = choice(cmd, "repo", "empty backup unreachable unusable"),
-        .peers = choice(cmd, "peers", "silent some-empty all-empty running several-clusters"),
+        .peers = choice(cmd, "peers",
+                        "silent some-empty all-empty running several-clusters source maybe-source"),
         .standing = choice(cmd, "standing", "unknown added founder late-founder lost-disk"),
         .has_name_in_cluster = script_has(cmd, "named"),
         .is_bootstrap_wanted = script_has(cmd, "requested"),
@@ -95,7 +101,8 @@ static void on_command(void *arg, const struct script_cmd *cmd, struct buf *out)
 {
     static const struct script_command table[] = {
         {"decide", 0,
-         "restore join existing no-repository standby-of disk database no-resync bootstrap-plan "
+         "other-list identity restore join existing no-repository standby-of disk database "
+         "no-resync bootstrap-plan "
          "other-settings failed plan-running repo peers standing named requested opposed",
          on_decide},
         {0}};
@@ -128,6 +135,9 @@ static const char *violation_without_data(const struct startup_facts *f, enum st
     if (f->has_standby_source != (action == STARTUP_SEED)) {
         return "an empty standby is seeded, and nothing else is";
     }
+    if (f->has_other_list && !f->has_standby_source) {
+        return action == STARTUP_REFUSE ? NULL : "it follows one of two different lists";
+    }
     switch ((int)action) {
     case STARTUP_CREATE:
         return f->has_join_list || f->is_existing_cluster ? "it creates although it is set to join"
@@ -156,10 +166,17 @@ static const char *violation_without_data(const struct startup_facts *f, enum st
                    ? NULL
                    : "it asks for admission without exactly one running cluster";
     case STARTUP_AWAIT_BARRIER:
+        return f->state == STARTUP_STAGED &&
+                       (f->is_plan_current || (f->is_observed && f->is_plan_running))
+                   ? NULL
+                   : "it follows a plan that today's settings would not make";
     case STARTUP_IGNORE_PLAN: return f->state == STARTUP_STAGED ? NULL : "it has no plan";
     case STARTUP_OBSERVE: return f->is_observed ? "it observes for ever" : NULL;
     case STARTUP_WAIT: return f->has_join_list ? NULL : "it waits without --join";
-    case STARTUP_REFUSE: return f->has_join_list ? "it exits although it could join later" : NULL;
+    case STARTUP_REFUSE:
+        return f->has_join_list && f->peers != STARTUP_PEERS_SOURCE
+                   ? "it exits although it could join later"
+                   : NULL;
     case STARTUP_SEED: return NULL;
     default: return "it opens data that it does not have";
     }
@@ -169,7 +186,14 @@ static const char *violation_with_data(const struct startup_facts *f, enum start
 {
     bool is_standby = f->state == STARTUP_STANDBY;
     bool is_misplaced = f->has_standby_source && !is_standby;
+    if (f->identity == STARTUP_IDENTITY_OTHER_ENTRY || f->identity == STARTUP_IDENTITY_UNLISTED) {
+        return action == STARTUP_REFUSE ? NULL : "it uses another machine's disk";
+    }
+    if ((f->identity == STARTUP_IDENTITY_REMOVED) != (action == STARTUP_SET_ASIDE)) {
+        return "a marked member is set aside, and nothing else is";
+    }
     switch ((int)action) {
+    case STARTUP_SET_ASIDE: return NULL;
     case STARTUP_START:
         return is_misplaced || (is_standby && !f->is_standby_open) ? "it mistakes its role"
                : f->database == STARTUP_DATABASE_UNUSABLE          ? "it opens for ever"
@@ -200,9 +224,11 @@ static bool local_facts_set(uint32_t n, struct startup_facts *f)
     f->mode = digit(&n, STARTUP_MODE_RESTORE + 1);
     f->state = digit(&n, STARTUP_DATABASE_ONLY + 1);
     f->database = digit(&n, STARTUP_DATABASE_UNUSABLE + 1);
-    bool *flags[] = {&f->has_join_list,      &f->is_existing_cluster, &f->has_repository,
-                     &f->has_standby_source, &f->may_resync,          &f->is_standby_open,
-                     &f->is_bootstrap_plan,  &f->is_plan_current,     &f->has_failed};
+    f->identity = digit(&n, STARTUP_IDENTITY_REMOVED + 1);
+    bool *flags[] = {&f->has_other_list,  &f->has_join_list,      &f->is_existing_cluster,
+                     &f->has_repository,  &f->has_standby_source, &f->may_resync,
+                     &f->is_standby_open, &f->is_bootstrap_plan,  &f->is_plan_current,
+                     &f->has_failed};
     for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
         *flags[i] = digit(&n, 2);
     }
@@ -212,7 +238,7 @@ static bool local_facts_set(uint32_t n, struct startup_facts *f)
 static bool observed_facts_set(uint32_t n, struct startup_facts *f)
 {
     f->repo = digit(&n, STARTUP_REPO_UNUSABLE + 1);
-    f->peers = digit(&n, STARTUP_PEERS_SEVERAL_CLUSTERS + 1);
+    f->peers = digit(&n, STARTUP_PEERS_MAYBE_SOURCE + 1);
     f->standing = digit(&n, STARTUP_LOST_DISK + 1);
     f->is_observed = digit(&n, 2);
     f->is_plan_running = digit(&n, 2);
@@ -222,13 +248,23 @@ static bool observed_facts_set(uint32_t n, struct startup_facts *f)
     return n == 0;
 }
 
+/* --join implies an existing cluster, and the facts about a member's files need such files. */
+static bool is_possible(const struct startup_facts *f)
+{
+    bool is_identified = f->identity != STARTUP_IDENTITY_UNKNOWN;
+    return (f->has_join_list ? f->is_existing_cluster : !is_identified && !f->has_other_list) &&
+           (startup_has_data(f->state) ||
+            (!is_identified && f->database == STARTUP_DATABASE_UNTRIED));
+}
+
 static void invariants_hold_for_all_inputs(void **state)
 {
     (void)state;
     struct startup_facts f = {0};
     uint64_t count = 0;
     for (uint32_t local = 0; local_facts_set(local, &f); local++) {
-        for (uint32_t observed = 0; observed_facts_set(observed, &f); observed++, count++) {
+        for (uint32_t observed = 0; is_possible(&f) && observed_facts_set(observed, &f);
+             observed++, count++) {
             enum startup_row row = startup_decide(&f);
             const char *violation = startup_has_data(f.state)
                                         ? violation_with_data(&f, startup_action_of(row))

@@ -68,14 +68,16 @@ static bool is_same_names(const struct initial_cluster *a, const struct initial_
     return is_same;
 }
 
-static int exclude_members(const struct initial_cluster *ic, const char *excluded, struct buf *out,
-                           struct buf *error)
+static int exclude_members(const struct initial_cluster *ic,
+                           const struct initial_cluster *configured, const char *excluded,
+                           struct buf *out, struct buf *error)
 {
     struct strv names = {0};
     int err = 0;
     strv_split(&names, excluded, ',');
     for (size_t i = 0; excluded[0] != '\0' && i < names.count; i++) {
-        if (initial_cluster_find(ic, names.items[i]) == NULL) {
+        if (initial_cluster_find(ic, names.items[i]) == NULL &&
+            initial_cluster_find(configured, names.items[i]) == NULL) {
             buf_printf(error, "no member is named \"%s\"; the members are ", names.items[i]);
             initial_cluster_format(error, ic);
             err = ERR_INVALID;
@@ -105,7 +107,8 @@ int restore_members_resolve(struct buf *members, const char *initial_cluster, co
         initial_cluster_parse(initial_cluster, &configured, &ignored_error) == 0 &&
         is_same_names(&configured, &stored);
     err = err != 0 ? err
-                   : exclude_members(use_configured ? &configured : &stored, excluded, &out, error);
+                   : exclude_members(use_configured ? &configured : &stored, &configured, excluded,
+                                     &out, error);
     if (err == 0) {
         buf_clear(members);
         buf_append_slice(members, buf_slice(&out));

@@ -37,8 +37,8 @@ MUST_USE int restore_members_read(struct env_disk *disk, const char *file, struc
 MUST_USE int restore_state_hash(struct env_disk *disk, const char *file, uint64_t *out,
                                 struct buf *error);
 /* Adjusts *members in place. If `initial_cluster` has the same names, its URLs are used, because
- * machines may have moved. The members named in `excluded` (comma-separated) are removed; an
- * unknown name returns ERR_INVALID. */
+ * machines may have moved. The members named in `excluded` (comma-separated) are removed; a
+ * name that is in neither list returns ERR_INVALID. */
 MUST_USE int restore_members_resolve(struct buf *members, const char *initial_cluster,
                                      const char *excluded, struct buf *error);
 /* Derives the token and cluster ID, and the URLs of member `name`. `point` describes the recovery

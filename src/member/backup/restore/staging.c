@@ -169,8 +169,8 @@ static int remove_empty_member_dir(const struct restore_staging *b, const char *
         return 0;
     }
     err = fail(b, error, err, "replace the directory", member);
-    buf_append_cstr(error,
-                    "; if it is a mount point, restore manually with `cairnutl backup restore`");
+    buf_append_cstr(error, ". It holds no usable member, so move it aside; if it is a mount point, "
+                           "restore manually with `cairnutl backup restore`");
     return err;
 }
 
@@ -249,16 +249,17 @@ static int file_copy(struct env_disk *disk, const char *from, const char *to)
     return err;
 }
 
-static int wal_copy(const struct restore_staging *b, const char *name, const struct paths *p)
+int restore_wal_copy(struct env_disk *disk, const char *from_dir, const char *to_dir,
+                     const char *name)
 {
     struct buf tmp_name = BUF_INIT;
     buf_printf(&tmp_name, "%s.tmp", name);
-    char *from = env_path_join(p->new_wal, name);
-    char *to = env_path_join(b->wal_dir, name);
-    char *tmp = env_path_join(b->wal_dir, buf_cstr(&tmp_name));
-    int err = file_copy(b->disk, from, tmp);
-    err = err == 0 ? b->disk->ops->rename(b->disk, tmp, to) : err;
-    err = err == 0 ? b->disk->ops->sync_dir(b->disk, b->wal_dir) : err;
+    char *from = env_path_join(from_dir, name);
+    char *to = env_path_join(to_dir, name);
+    char *tmp = env_path_join(to_dir, buf_cstr(&tmp_name));
+    int err = file_copy(disk, from, tmp);
+    err = err == 0 ? disk->ops->rename(disk, tmp, to) : err;
+    err = err == 0 ? disk->ops->sync_dir(disk, to_dir) : err;
     mem_free(from);
     mem_free(to);
     mem_free(tmp);
@@ -284,7 +285,7 @@ static int wal_move(const struct restore_staging *b, const struct paths *p, stru
     int err = env_mkdir_all(b->disk, b->wal_dir, DIR_MODE);
     err = err == 0 ? env_list_names(b->disk, p->new_wal, &names) : err;
     for (size_t i = 0; err == 0 && i < names.count; i++) {
-        err = wal_copy(b, names.items[i], p);
+        err = restore_wal_copy(b->disk, p->new_wal, b->wal_dir, names.items[i]);
     }
     strv_deinit(&names);
     err = err == 0 ? env_sync_parent(b->disk, b->wal_dir) : err;

@@ -71,5 +71,8 @@ MUST_USE int restore_staging_write_plan(const struct restore_staging *b, struct 
  * restore_staging_is_ready is still true. Otherwise the member is in place, and only
  * restore_staging_clear remains to be called. */
 MUST_USE int restore_staging_install(const struct restore_staging *b, struct buf *error);
+/* Copies the segment `name` to another directory, atomically and durably. Returns a disk error. */
+MUST_USE int restore_wal_copy(struct env_disk *disk, const char *from_dir, const char *to_dir,
+                              const char *name);
 
 #endif
