@@ -82,14 +82,16 @@ static void request_send(struct autopilot *a, const char *url)
     request.is_caught_up = p->is_caught_up;
     strv_deinit(&p->urls);
     strv_add(&p->urls, slice_cstr(url));
-    p->request = autopilot_request_start(
-        &request, (struct net_request){.env = a->env,
-                                       .tls = a->options.tls,
-                                       .urls = &p->urls,
-                                       .cluster_id = core_cluster_id(a->core),
-                                       .url_timeout_ms = a->options.request_timeout_ms,
-                                       .on_response = on_response,
-                                       .arg = a});
+    struct buf body = BUF_INIT;
+    struct net_request q = autopilot_request_encode(&request, core_cluster_id(a->core), &body);
+    q.env = a->env;
+    q.tls = a->options.tls;
+    q.urls = &p->urls;
+    q.url_timeout_ms = a->options.request_timeout_ms;
+    q.on_response = on_response;
+    q.arg = a;
+    p->request = net_request_start(&q);
+    buf_deinit(&body);
 }
 
 static void removal_check(struct autopilot *a)

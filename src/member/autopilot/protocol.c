@@ -32,19 +32,16 @@ int autopilot_request_decode(struct slice body, struct arena *arena, Cairnpb__Jo
     return is_valid ? 0 : ERR_MALFORMED;
 }
 
-struct net_request_handle *autopilot_request_start(const Cairnpb__JoinRequest *request,
-                                                   struct net_request via)
+struct net_request autopilot_request_encode(const Cairnpb__JoinRequest *request,
+                                            uint64_t cluster_id, struct buf *body)
 {
-    struct buf body = BUF_INIT;
-    wire_pb_append(&body, &request->base);
-    via.method = "POST";
-    via.path = PEER_JOIN_PATH;
-    via.content_type = "application/protobuf";
-    via.body = buf_slice(&body);
-    via.accepts_any_status = true;
-    struct net_request_handle *handle = net_request_start(&via);
-    buf_deinit(&body);
-    return handle;
+    wire_pb_append(body, &request->base);
+    return (struct net_request){.method = "POST",
+                                .path = PEER_JOIN_PATH,
+                                .content_type = "application/protobuf",
+                                .body = buf_slice(body),
+                                .cluster_id = cluster_id,
+                                .accepts_any_status = true};
 }
 
 void autopilot_failure_describe(const struct net_response *response, struct buf *out)

@@ -22,10 +22,10 @@
 MUST_USE int autopilot_request_decode(struct slice body, struct arena *arena,
                                       Cairnpb__JoinRequest *out);
 
-/* Sends `request` as net_request_start does. `via` supplies env, tls, urls, cluster_id,
+/* Returns the HTTP request, which borrows from the empty `body`. The caller adds env, tls, the URLs,
  * url_timeout_ms and the callback. */
-struct net_request_handle *autopilot_request_start(const Cairnpb__JoinRequest *request,
-                                                   struct net_request via);
+struct net_request autopilot_request_encode(const Cairnpb__JoinRequest *request,
+                                            uint64_t cluster_id, struct buf *body);
 
 /* Decodes the response of the member at `url`. Every failure becomes out->reason, which then starts
  * with that URL. out->leader_url is a valid URL or "". */

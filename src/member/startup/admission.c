@@ -15,77 +15,28 @@
 /* Beyond the request timeout, so that a failed step is reported. */
 enum { ADMISSION_EXTRA_MS = 3000 };
 
-/* ---- requests that block ---- */
-
-struct call {
-    struct startup *st;
-    struct strv urls;
-    struct net_response response; /* its strings point into the buffers below */
-    struct buf body;
-    struct buf tls_error;
-    bool is_done;
-};
-
-static void on_response(void *arg, const struct net_response *response)
+/* Adds the fields that all requests share, and waits for the response. */
+static struct net_response call(struct startup *st, struct net_request request, const char *url,
+                                struct arena *arena)
 {
-    struct call *c = arg;
-    buf_append_slice(&c->body, response->body);
-    buf_append_cstr(&c->tls_error, response->tls_error);
-    c->response = *response;
-    c->response.body = buf_slice(&c->body);
-    c->response.tls_error = buf_cstr(&c->tls_error);
-    c->is_done = true;
-    startup_wake(c->st);
+    request.env = st->env;
+    request.tls = st->options.config->peer_dial_tls;
+    request.url_timeout_ms = st->options.config->service.request_timeout_ms + ADMISSION_EXTRA_MS;
+    return net_request_run(request, url, st->options.wait, arena);
 }
-
-/* Initializes `c`, and returns the fields that every request to `url` has. */
-static struct net_request call_init(struct call *c, struct startup *st, const char *url)
-{
-    const struct node_config *config = st->options.config;
-    *c = (struct call){.st = st};
-    strv_add(&c->urls, slice_cstr(url));
-    return (struct net_request){
-        .env = st->env,
-        .tls = config->peer_dial_tls,
-        .urls = &c->urls,
-        .url_timeout_ms = config->service.request_timeout_ms + ADMISSION_EXTRA_MS,
-        .on_response = on_response,
-        .arg = c,
-    };
-}
-
-static void call_wait(struct call *c)
-{
-    while (!c->is_done) {
-        startup_wait(c->st);
-    }
-}
-
-static void call_deinit(struct call *c)
-{
-    strv_deinit(&c->urls);
-    buf_deinit(&c->body);
-    buf_deinit(&c->tls_error);
-}
-
-/* ---- admission ---- */
 
 /* Runs before the admission, so that no voter is removed for a machine that cannot start. */
-static int version_check(struct startup *st, const char *url, struct semver *out,
-                         struct buf *reason)
+static int version_check(struct startup *st, const char *url, struct arena *arena,
+                         struct semver *out, struct buf *reason)
 {
-    struct call c;
     struct member_version_info info = {.is_known = true};
-    struct net_request q = call_init(&c, st, url);
-    q.method = "GET";
-    q.path = "/version";
-    (void)net_request_start(&q);
-    call_wait(&c);
-    int err = c.response.err;
+    const struct net_response response =
+        call(st, (struct net_request){.method = "GET", .path = "/version"}, url, arena);
+    int err = response.err;
     if (err != 0) {
         buf_printf(reason, "%s: ", url);
-        autopilot_failure_describe(&c.response, reason);
-    } else if (member_versions_parse(c.response.body, &info.versions) != 0 ||
+        autopilot_failure_describe(&response, reason);
+    } else if (member_versions_parse(response.body, &info.versions) != 0 ||
                strcmp(info.versions.cluster, "not_decided") == 0) {
         buf_printf(reason, "%s " STARTUP_NEVER_SERVED, url);
         err = ERR_VERSION;
@@ -95,7 +46,6 @@ static int version_check(struct startup *st, const char *url, struct semver *out
     } else {
         err = compat_pin_check(st->member->pin, *out, "the cluster", reason);
     }
-    call_deinit(&c);
     return err;
 }
 
@@ -104,19 +54,17 @@ static int version_check(struct startup *st, const char *url, struct semver *out
 static void admission_request(struct startup *st, const char *url, uint64_t cluster_id,
                               struct arena *arena, Cairnpb__JoinResponse *out)
 {
-    struct call c;
-    struct net_request via = call_init(&c, st, url);
+    struct buf body = BUF_INIT;
     Cairnpb__JoinRequest request = CAIRNPB__JOIN_REQUEST__INIT;
     request.name = wire_pb_string(arena, slice_cstr(st->member->name));
     request.peer_url = st->options.peer_urls->items[0];
     request.nonce = st->request_nonce = startup_random(st) | 1;
     request.max_learners = st->member->max_learners;
-    via.cluster_id = cluster_id;
-    (void)autopilot_request_start(&request, via);
-    call_wait(&c);
+    const struct net_response response =
+        call(st, autopilot_request_encode(&request, cluster_id, &body), url, arena);
     st->request_nonce = 0;
-    autopilot_response_decode(&c.response, url, arena, out);
-    call_deinit(&c);
+    autopilot_response_decode(&response, url, arena, out);
+    buf_deinit(&body);
 }
 
 /* Requests admission from `member`, or from the leader that it names. Replaces `reason` if that
@@ -128,12 +76,13 @@ static bool admission_try(struct startup *st, const struct startup_live_peer *me
     struct arena arena;
     Cairnpb__JoinResponse response;
     struct buf problem = BUF_INIT;
-    if (version_check(st, member->url, &version, &problem) != 0) {
+    arena_init(&arena, 0);
+    if (version_check(st, member->url, &arena, &version, &problem) != 0) {
         buf_append_slice(reason, reason->len == 0 ? buf_slice(&problem) : SLICE_NULL);
         buf_deinit(&problem);
+        arena_deinit(&arena);
         return false;
     }
-    arena_init(&arena, 0);
     admission_request(st, member->url, member->cluster_id, &arena, &response);
     bool is_redirected = response.leader_url[0] != '\0';
     if (is_redirected) {

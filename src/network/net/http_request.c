@@ -152,3 +152,37 @@ void net_request_cancel(struct net_request_handle *a)
     }
     handle_free(a);
 }
+
+struct blocking_request {
+    struct env_wait wait;
+    struct arena *arena;
+    struct net_response response; /* tls_error is NULL until the request has ended */
+};
+
+static void on_blocking_response(void *arg, const struct net_response *response)
+{
+    struct blocking_request *b = arg;
+    b->response = *response;
+    b->response.body = slice_make(arena_strndup(b->arena, response->body.data, response->body.len),
+                                  response->body.len);
+    b->response.tls_error =
+        arena_strndup(b->arena, response->tls_error, strlen(response->tls_error));
+    b->wait.stop(b->wait.arg);
+}
+
+struct net_response net_request_run(struct net_request request, const char *url,
+                                    struct env_wait wait, struct arena *arena)
+{
+    struct blocking_request b = {.wait = wait, .arena = arena};
+    struct strv urls = {0};
+    strv_add(&urls, slice_cstr(url));
+    request.urls = &urls;
+    request.on_response = on_blocking_response;
+    request.arg = &b;
+    (void)net_request_start(&request);
+    strv_deinit(&urls);
+    while (b.response.tls_error == NULL) {
+        wait.run(wait.arg);
+    }
+    return b.response;
+}

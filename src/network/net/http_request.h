@@ -14,6 +14,8 @@
 #define NET_HTTP_REQUEST_H
 
 #include "env/env.h"
+#include "env/wait.h"
+#include "base/arena.h"
 #include "base/strv.h"
 #include "net/conn_pool.h"
 #include "net/tls.h"
@@ -61,5 +63,10 @@ struct net_request_handle *net_request_start(const struct net_request *request);
 /* Cancels the request and frees the handle, which may be NULL. on_response is not called. Must not
  * be called from on_response. */
 void net_request_cancel(struct net_request_handle *a);
+
+/* Sends the request to `url`, and runs the loop until it has ended. request.urls and the callback
+ * are ignored. The response's strings live in `arena`. Call it outside any callback. */
+struct net_response net_request_run(struct net_request request, const char *url,
+                                    struct env_wait wait, struct arena *arena);
 
 #endif

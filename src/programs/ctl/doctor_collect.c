@@ -12,7 +12,8 @@
 #include "ctl/member_query.h"
 #include "ctl/peer_port.h"
 #include "metrics/parse.h"
-#include "net/http_request.h"
+#include "ctl/peer_port.h"
+#include "ctl/pki_cmd.h"
 #include "wire/conditions.pb-c.h"
 
 enum {
@@ -55,68 +56,20 @@ static int64_t wall_ns(struct ctl *c)
     return c->env->clock->ops->wall_ns(c->env->clock);
 }
 
-struct http_fetch {
-    struct ctl *c;
-    int status; /* 0 if there was no response */
-    struct slice body;
-    int64_t date_s; /* the Date header; 0 if there is none */
-    bool is_done;
-};
-
-static void on_http_response(void *arg, const struct net_response *response)
-{
-    struct http_fetch *f = arg;
-    if (response->err == 0) {
-        f->status = response->status;
-        f->body = arena_copy(f->c, response->body);
-        f->date_s = response->date_s;
-    }
-    f->is_done = true;
-    f->c->runner.stop(f->c->runner.arg);
-}
-
-/* Builds the base URL of the connected endpoint. Returns false if the connection is down. */
-static bool base_url(struct doctor_probe *s, struct buf *out)
+/* Queries the connected endpoint. The status is 0 if the connection is down. */
+static struct net_response http_get(struct ctl *c, struct doctor_probe *s, const char *path)
 {
     for (size_t i = 0; i < client_endpoint_count(s->client); i++) {
         struct client_endpoint_state e = client_endpoint_at(s->client, i);
         bool is_unix = strncmp(e.addr, "unix:", 5) == 0;
         if (e.is_up) {
             s->is_tls = e.cert_expiry_s != 0;
-            buf_printf(out, "%s%s://%s", is_unix ? "unix" : "http", s->is_tls ? "s" : "",
-                       is_unix ? e.addr + 5 : e.addr);
-            return true;
+            const char *url = ctl_pki_path(c, "%s%s://%s", is_unix ? "unix" : "http",
+                                           s->is_tls ? "s" : "", is_unix ? e.addr + 5 : e.addr);
+            return ctl_http_get(c, url, path, PROBE_TIMEOUT_MS);
         }
     }
-    return false;
-}
-
-static struct http_fetch http_get(struct ctl *c, struct doctor_probe *s, const char *path)
-{
-    struct http_fetch f = {.c = c};
-    struct buf url = BUF_INIT;
-    struct strv urls = {0};
-    struct net_tls_profile tls;
-    if (base_url(s, &url)) {
-        net_tls_profile_init(&tls, c->tls.context);
-        tls.alpn = "http/1.1";
-        strv_add(&urls, buf_slice(&url));
-        (void)net_request_start(&(struct net_request){.env = c->env,
-                                                      .tls = s->is_tls ? &tls.factory : NULL,
-                                                      .urls = &urls,
-                                                      .method = "GET",
-                                                      .path = path,
-                                                      .accepts_any_status = true,
-                                                      .url_timeout_ms = PROBE_TIMEOUT_MS,
-                                                      .on_response = on_http_response,
-                                                      .arg = &f});
-        while (!f.is_done) {
-            c->runner.run(c->runner.arg);
-        }
-        strv_deinit(&urls);
-    }
-    buf_deinit(&url);
-    return f;
+    return (struct net_response){.err = ERR_CLOSED};
 }
 
 /* A restoring or joining machine fails gRPC calls with UNAVAILABLE, which the client retries until its
@@ -125,7 +78,7 @@ static void detect_restore(struct ctl *c, struct doctor_probe *s)
 {
     static const struct slice prefixes[] = {[DOCTOR_RESTORING] = SLICE_LIT("[-]restore failed: "),
                                             [DOCTOR_JOINING] = SLICE_LIT("[-]join failed: ")};
-    struct http_fetch f = http_get(c, s, "/readyz");
+    struct net_response f = http_get(c, s, "/readyz");
     for (enum doctor_absence i = DOCTOR_RESTORING; f.status == 503 && i <= DOCTOR_JOINING; i++) {
         if (slice_has_prefix(f.body, prefixes[i])) {
             s->absence = i;
@@ -240,7 +193,7 @@ static void select_cluster(struct doctor_collector *col)
 static void fetch_metrics(struct ctl *c, struct doctor_probe *s)
 {
     int64_t started_ns = wall_ns(c);
-    struct http_fetch f = http_get(c, s, "/metrics");
+    struct net_response f = http_get(c, s, "/metrics");
     if (f.status == 200) {
         s->metrics = f.body;
         s->metrics_at_s = (double)started_ns / 1e9;
@@ -606,13 +559,13 @@ static void collect_versions(struct doctor_collector *col)
 static void collect_etcd_settings(struct ctl *c, struct doctor_probe *s, struct doctor_member *m)
 {
     struct buf flags = BUF_INIT;
-    struct http_fetch vars = http_get(c, s, "/debug/vars");
+    struct net_response vars = http_get(c, s, "/debug/vars");
     if (vars.status == 200 && doctor_etcd_rejected_flags(vars.body, &flags) == 0) {
         m->rejected_flags = arena_copy_text(c, &flags);
     }
     buf_deinit(&flags);
     if (m->minor <= 5) {
-        struct http_fetch keys = http_get(c, s, "/v2/keys/");
+        struct net_response keys = http_get(c, s, "/v2/keys/");
         m->serves_v2 = keys.status == 200 || keys.status == 401 || keys.status == 403;
         m->has_v2_keys = keys.status == 200 && doctor_etcd_lists_v2_keys(keys.body);
     }

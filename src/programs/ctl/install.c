@@ -10,8 +10,8 @@
 #include "ctl/backup.h"
 #include "ctl/bootstrap.h"
 #include "ctl/config_file.h"
+#include "ctl/peer_port.h"
 #include "ctl/pki_cmd.h"
-#include "net/http_request.h"
 #include "os/os.h"
 #include "tls/texts.h"
 
@@ -196,42 +196,9 @@ static int connection_prepare(struct install_plan *p)
     return ctl_pki_status(c, err);
 }
 
-struct probe {
-    struct ctl *c;
-    bool is_done;
-    bool is_ok;
-};
-
-static void on_probed(void *arg, const struct net_response *response)
-{
-    struct probe *p = arg;
-    p->is_done = true;
-    p->is_ok = response->err == 0 && response->status == 200;
-    p->c->runner.stop(p->c->runner.arg);
-}
-
-/* Returns true if the machine at `url` responds to a GET of `path` with 200. */
 static bool responds(struct ctl *c, const char *url, const char *path)
 {
-    struct probe p = {.c = c};
-    struct strv urls = {0};
-    struct net_tls_profile tls;
-    net_tls_profile_init(&tls, c->tls.context);
-    tls.alpn = "http/1.1";
-    strv_add(&urls, slice_cstr(url));
-    (void)net_request_start(&(struct net_request){.env = c->env,
-                                                  .tls = &tls.factory,
-                                                  .urls = &urls,
-                                                  .method = "GET",
-                                                  .path = path,
-                                                  .url_timeout_ms = PROBE_TIMEOUT_MS,
-                                                  .on_response = on_probed,
-                                                  .arg = &p});
-    while (!p.is_done) {
-        c->runner.run(c->runner.arg);
-    }
-    strv_deinit(&urls);
-    return p.is_ok;
+    return ctl_http_get(c, url, path, PROBE_TIMEOUT_MS).status == 200;
 }
 
 static int start_await(struct install_plan *p)

@@ -4,17 +4,27 @@
 #include <string.h>
 
 #include "membership/peer_body.h"
-#include "net/http_request.h"
 
 enum { PROBE_TIMEOUT_MS = 1000, HTTP_OK = 200 };
 
-struct probe {
-    struct ctl *c;
-    const char *url; /* the probed peer URL */
-    struct buf own;  /* client URLs of the member with that peer URL */
-    struct buf all;  /* client URLs of all members */
-    bool is_done;
-};
+struct net_response ctl_http_get(struct ctl *c, const char *url, const char *path,
+                                 uint64_t timeout_ms)
+{
+    /* In the arena, because a connection that is still closing refers to it. */
+    struct net_tls_profile *http1 = arena_alloc(&c->cli->arena, sizeof(*http1));
+    net_tls_profile_init(http1, c->tls.context);
+    http1->alpn = "http/1.1";
+    const struct net_request request = {.env = c->env,
+                                        .tls = c->tls.context != NULL ? &http1->factory : NULL,
+                                        .method = "GET",
+                                        .path = path,
+                                        .accepts_any_status = true,
+                                        .url_timeout_ms = timeout_ms};
+    const struct env_wait wait = {
+        .run = c->runner.run, .stop = c->runner.stop, .arg = c->runner.arg};
+    struct net_response response = net_request_run(request, url, wait, &c->cli->arena);
+    return response.err == 0 ? response : (struct net_response){.err = response.err};
+}
 
 /* The URLs are printed in a command that the user may paste into a shell. */
 static bool is_safe_url(const char *url)
@@ -33,47 +43,20 @@ static void append_client_urls(const struct member *m, struct buf *list)
     }
 }
 
-static void on_response(void *arg, const struct net_response *response)
+/* Appends the client URLs of the member at `peer_url` to `own`, and those of all members to `all`. */
+static void client_urls_fetch(struct ctl *c, const char *peer_url, struct buf *own, struct buf *all)
 {
-    struct probe *p = arg;
+    const struct net_response response = ctl_http_get(c, peer_url, "/members", PROBE_TIMEOUT_MS);
     struct membership list;
-    if (response->err == 0 && response->status == HTTP_OK &&
-        member_list_parse(response->body, &list) == 0) {
+    if (response.status == HTTP_OK && member_list_parse(response.body, &list) == 0) {
         for (size_t i = 0; i < list.count; i++) {
-            const struct member *m = &list.members[i];
-            append_client_urls(m, &p->all);
-            if (strv_contains(&m->peer_urls, p->url)) {
-                append_client_urls(m, &p->own);
+            append_client_urls(&list.members[i], all);
+            if (strv_contains(&list.members[i].peer_urls, peer_url)) {
+                append_client_urls(&list.members[i], own);
             }
         }
         membership_deinit(&list);
     }
-    p->is_done = true;
-    p->c->runner.stop(p->c->runner.arg);
-}
-
-/* Requests /members from p->url and fills p->own and p->all. */
-static void probe_run(struct probe *p, bool is_tls)
-{
-    struct ctl *c = p->c;
-    /* In the arena, because a connection that is still closing refers to it. */
-    struct net_tls_profile *http1 = arena_alloc(&c->cli->arena, sizeof(*http1));
-    net_tls_profile_init(http1, c->tls.context);
-    http1->alpn = "http/1.1";
-    struct strv urls = {0};
-    strv_add(&urls, slice_cstr(p->url));
-    (void)net_request_start(&(struct net_request){.env = c->env,
-                                                  .tls = is_tls ? &http1->factory : NULL,
-                                                  .urls = &urls,
-                                                  .method = "GET",
-                                                  .path = "/members",
-                                                  .url_timeout_ms = PROBE_TIMEOUT_MS,
-                                                  .on_response = on_response,
-                                                  .arg = p});
-    while (!p->is_done) {
-        c->runner.run(c->runner.arg);
-    }
-    strv_deinit(&urls);
 }
 
 const char *ctl_peer_port_probe(struct ctl *c, const char *addr, const struct net_tls_factory *tls)
@@ -81,26 +64,24 @@ const char *ctl_peer_port_probe(struct ctl *c, const char *addr, const struct ne
     if (tls != NULL && tls != &c->tls.profile.factory) {
         return NULL; /* make-mirror's destination, which has its own certificates */
     }
-    struct buf url = BUF_INIT;
+    struct buf url = BUF_INIT, own = BUF_INIT, all = BUF_INIT;
     buf_printf(&url, "%s://%s", tls != NULL ? "https" : "http", addr);
-    struct probe p = {.c = c, .url = buf_cstr(&url), .own = BUF_INIT, .all = BUF_INIT};
-    probe_run(&p, tls != NULL);
-    struct buf *found = p.own.len > 0 ? &p.own : &p.all;
+    client_urls_fetch(c, buf_cstr(&url), &own, &all);
+    struct buf *found = own.len > 0 ? &own : &all;
     const char *result = found->len > 0 ? ctl_cstr(c, buf_slice(found)) : NULL;
-    buf_deinit(&p.own);
-    buf_deinit(&p.all);
+    buf_deinit(&own);
+    buf_deinit(&all);
     buf_deinit(&url);
     return result;
 }
 
 void ctl_peer_port_client_urls(struct ctl *c, const char *peer_url, struct strv *out)
 {
-    struct probe p = {.c = c, .url = peer_url, .own = BUF_INIT, .all = BUF_INIT};
-    /* Without a TLS context, a request to an https URL fails. */
-    probe_run(&p, c->tls.context != NULL);
-    if (p.own.len > 0) {
-        strv_split(out, buf_cstr(&p.own), ',');
+    struct buf own = BUF_INIT, all = BUF_INIT;
+    client_urls_fetch(c, peer_url, &own, &all);
+    if (own.len > 0) {
+        strv_split(out, buf_cstr(&own), ',');
     }
-    buf_deinit(&p.own);
-    buf_deinit(&p.all);
+    buf_deinit(&own);
+    buf_deinit(&all);
 }

@@ -7,6 +7,7 @@
 #define CTL_PEER_PORT_H
 
 #include "ctl/ctl.h"
+#include "net/http_request.h"
 
 /* Requests /members from `addr` ("host:port"), which only a peer port serves. The request uses the
  * same transport as the failed connection, given by `tls` (NULL for plain text), and carries no
@@ -21,5 +22,9 @@ const char *ctl_peer_port_probe(struct ctl *c, const char *addr, const struct ne
  * if it has none, or if the peer port does not accept the client's certificate. Thread and duration:
  * as for ctl_peer_port_probe. */
 void ctl_peer_port_client_urls(struct ctl *c, const char *peer_url, struct strv *out);
+/* Sends a GET with the command's TLS settings, and waits. The status is 0 without a response. The
+ * body lives as long as the command. */
+struct net_response ctl_http_get(struct ctl *c, const char *url, const char *path,
+                                 uint64_t timeout_ms);
 
 #endif

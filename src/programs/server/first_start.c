@@ -9,58 +9,26 @@
 #include "server/internal.h"
 #include "server/run.h"
 
-struct query_client {
-    struct env *env;
-    const struct net_tls_factory *tls;
-    struct cluster_query *query;
-};
-
-static void request_next(struct query_client *c);
-
-static void on_response(void *arg, const struct net_response *response)
+static void requests_run(struct cluster_query *query, const struct node_config *member)
 {
-    struct query_client *c = arg;
-    struct cluster_query_response reply = {
-        .err = response->err == 0 && response->status != 200 ? ERR_NOT_FOUND : response->err,
-        .cluster_id = response->cluster_id,
-        .body = response->body,
-    };
-    cluster_query_on_response(c->query, &reply);
-    request_next(c);
-}
-
-static void request_next(struct query_client *c)
-{
-    struct cluster_query_request jq;
-    if (!cluster_query_next_request(c->query, &jq)) {
-        os_loop_stop(c->env);
-        return;
+    struct cluster_query_request next;
+    while (cluster_query_next_request(query, &next)) {
+        struct arena arena;
+        arena_init(&arena, 0);
+        const struct net_request request = {.env = member->env,
+                                            .tls = member->peer_dial_tls,
+                                            .method = "GET",
+                                            .path = next.path,
+                                            .url_timeout_ms = next.timeout_ms,
+                                            .accepts_any_status = true};
+        const struct net_response r =
+            net_request_run(request, next.url, os_wait(member->env), &arena);
+        int err = r.err == 0 && r.status != 200 ? ERR_NOT_FOUND : r.err;
+        cluster_query_on_response(query,
+                                  &(struct cluster_query_response){
+                                      .err = err, .cluster_id = r.cluster_id, .body = r.body});
+        arena_deinit(&arena);
     }
-    struct strv url = {NULL, 0};
-    strv_add(&url, slice_cstr(jq.url));
-    struct net_request q = {
-        .env = c->env,
-        .tls = c->tls,
-        .urls = &url,
-        .method = "GET",
-        .path = jq.path,
-        .url_timeout_ms = jq.timeout_ms,
-        .accepts_any_status = true,
-        .on_response = on_response,
-        .arg = c,
-    };
-    (void)net_request_start(&q);
-    strv_deinit(&url);
-}
-
-static int run_requests(struct query_client *c, struct cluster_query_result *out, struct buf *error)
-{
-    struct cluster_query_request first;
-    if (cluster_query_next_request(c->query, &first)) {
-        request_next(c);
-        os_loop_run(c->env);
-    }
-    return cluster_query_finish(c->query, out, error);
 }
 
 static int cluster_query_run(struct env *env, const struct config *config, bool is_etcd,
@@ -81,11 +49,12 @@ static int cluster_query_run(struct env *env, const struct config *config, bool 
         .max_learners = dc->max_learners,
         .request_timeout_ms = (uint32_t)config->server.member.service.request_timeout_ms,
     };
-    struct query_client c = {.env = env, .tls = config->server.member.peer_dial_tls};
-    int err = cluster_query_create(&opts, &c.query, error);
+    struct cluster_query *query;
+    int err = cluster_query_create(&opts, &query, error);
     if (err == 0) {
-        err = run_requests(&c, out, error);
-        cluster_query_destroy(c.query);
+        requests_run(query, &config->server.member);
+        err = cluster_query_finish(query, out, error);
+        cluster_query_destroy(query);
     }
     return err;
 }
