@@ -58,6 +58,9 @@ def test_copied_and_swapped_disks_are_refused(t):
     shutil.copytree(m2.data_dir, m3.wipe().data_dir)
     m2.start()
     assert 'If this machine is a copy' in refusal(m3)
+    m3.join = c.join_list().replace(m2.entry, f'm2=localhost:{m2.peer_port}')  # only the stored name gives it away
+    assert 'If this machine is a copy' in refusal(m3)
+    m3.join = None
     assert c.wait([m2]).listed() == before
     c.wait_replaced(m3.wipe().start(), before)
 
@@ -74,7 +77,7 @@ def test_changed_address_fails_readiness_until_it_is_recorded(t):
 
     c.ctl('snapshot', 'save', 'snapshot.db')
     c.ctl('snapshot', 'restore', 'snapshot.db', f'--data-dir={m.wipe().data_dir}')
-    assert 'has never served and is not in --join, default=http://localhost:2380' in refusal(m)
+    assert "has never served and is not this machine's entry in --join, default=http://localhost:2380" in refusal(m)
 
 
 def test_contradictory_settings(t):
@@ -111,8 +114,13 @@ def test_snapshot_restore_at_a_slow_pace(t, has_wal_dir):
         m.wipe()
     for m in c.members:
         m.start().wait_for_reason('run `cairnctl bootstrap`')
-    for m in (m1, m2):
-        assert restore(c, m)[2] == 0
+    assert restore(c, m1)[2] == 0
+    # On m2, the database appears long before the WAL.
+    assert restore(c, m2, f'--data-dir={t.dir}/slow')[2] == 0
+    (t.dir / 'slow/member/wal').rename(t.dir / 'slow-wal')
+    (t.dir / 'slow').rename(m2.data_dir)
+    m2.wait_for_log('waiting until the data that has appeared is complete')
+    (t.dir / 'slow-wal').rename(m2.data_dir / 'member/wal')
     c.wait_replaced(m3, {})
     before = c.listed()
     assert 'not empty' in restore(c, m3, *m3.args)[1]

@@ -161,7 +161,8 @@ def test_rerun_uses_edited_settings_and_checks_the_members(t):
     r = machines(t, names=('m1',))
     r.admin('cairnctl pki init')
     r.at('m1', 'install -d -o cairn -g cairn /srv/data /srv/backups/old /srv/backups/new; touch /srv/backups/old/file; '
-               'mkdir -p /etc/default; echo ETCD_DATA_DIR=/srv/data > /etc/default/cairn')
+               'mkdir -p /etc/default; echo ETCD_DATA_DIR=/srv/data > /etc/default/cairn; '
+               'echo ETCD_LISTEN_CLIENT_URLS=https://10.0.0.1:4001 >> /etc/default/cairn')
     command = 'cairnctl install --join=m1=10.0.0.1 --pki=pki --bootstrap'
     assert 'old is not empty' in r.at('m1', f'{command} --backup-to=file:///srv/backups/old', ok=False)[1]
     r.at('m1', 'sed -i s,backups/old,backups/new, /etc/default/cairn')

@@ -50,7 +50,7 @@ def test_empty_machine_never_creates_a_cluster(t):
         s.command = lambda: [s.binary, '--name=m1', f'--data-dir={s.data_dir}', '--initial-cluster-state=new']
         s.start(wait=False)
         assert systemd.recv(4096).startswith(b'STATUS=waiting to join: no member responds')
-    assert s.get('/livez')[0] == 200 and s.get('/health') == (503, '{"health":"false","reason":"JOINING"}')
+    assert s.get('/livez')[0] == 200 and s.get('/health') == (503, '{"health":"false","reason":"NO CLUSTER"}')
     assert s.get('/readyz')[1].startswith('[-]join failed: no member responds')
     assert 'waiting to join' in s.ctl('put', 'a', '1', '--command-timeout=1s', ok=False)[1]
     assert not s.data_dir.exists()

@@ -3,6 +3,9 @@
 
 static enum startup_row decide_with_data(const struct startup_facts *f)
 {
+    if (f->is_data_arriving) {
+        return STARTUP_ROW_AWAIT_DATA;
+    }
     switch (f->identity) {
     case STARTUP_IDENTITY_OTHER_ENTRY: return STARTUP_ROW_OTHER_MEMBERS_DISK;
     case STARTUP_IDENTITY_UNLISTED: return STARTUP_ROW_UNLISTED_DISK;

@@ -71,6 +71,7 @@ struct startup_facts {
     /* The disk. */
     enum startup_state state;
     enum startup_identity identity; /* UNKNOWN without --join */
+    bool is_data_arriving;          /* with --join: it has just appeared, and may be incomplete */
     enum startup_database database;
     bool may_resync; /* allowed by the settings, and not tried yet */
     bool is_standby_open;
@@ -93,6 +94,7 @@ enum startup_action {
     STARTUP_OBSERVE, /* read the repository and poll the peers */
     STARTUP_START,   /* open the existing member; never creates one */
     STARTUP_RESYNC,
+    STARTUP_AWAIT_DATA,
     STARTUP_SET_ASIDE,
     STARTUP_OPEN_STANDBY,
     STARTUP_SEED,

@@ -23,7 +23,8 @@ static const char *const messages[STARTUP_ROW_COUNT] = {
         "If volumes were swapped, attach the right one. If this machine is a copy, " MOVE_ASIDE
         "; it then joins as a new member",
     [STARTUP_ROW_UNLISTED_DISK] =
-        "{data_dir} holds a member that has never served and is not in --join, {stored}. If you "
+        "{data_dir} holds a member that has never served and is not this machine's entry in "
+        "--join, {stored}. If you "
         "restored a snapshot, " MOVE_ASIDE
         ", and restore it again with --name={name} --initial-advertise-peer-urls={peer_urls} and "
         "all members in --initial-cluster",

@@ -8,6 +8,7 @@
 #include "startup/internal.h"
 #include "base/log.h"
 #include "grpc/status.h"
+#include "health/conditions.h"
 #include "membership/initial_cluster.h"
 #include "wire/join.pb-c.h"
 #include "wire/pb.h"
@@ -84,12 +85,18 @@ static void on_ready(void *arg, struct net_http_req *req)
     buf_deinit(&out);
 }
 
+/* `cairnctl install` waits while the reason is JOINING, which a learner reports too. */
 static void on_health(void *arg, struct net_http_req *req)
 {
     const struct startup *st = arg;
-    respond(req, 503, "application/json",
-            st->is_restoring ? SLICE_LIT("{\"health\":\"false\",\"reason\":\"RESTORING\"}")
-                             : SLICE_LIT("{\"health\":\"false\",\"reason\":\"JOINING\"}"));
+    bool is_alone = st->has_polled && st->facts.peers < STARTUP_PEERS_RUNNING;
+    struct buf out = BUF_INIT;
+    buf_printf(&out, "{\"health\":\"false\",\"reason\":\"%s\"}",
+               st->is_restoring ? "RESTORING"
+               : is_alone       ? "NO CLUSTER"
+                                : conditions[CONDITION_JOINING].reason);
+    respond(req, 503, "application/json", buf_slice(&out));
+    buf_deinit(&out);
 }
 
 /* Fails every gRPC call with UNAVAILABLE, so that clients retry. The

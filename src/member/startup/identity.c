@@ -52,6 +52,22 @@ static bool has_served(const struct member *m)
     return m->client_urls.count > 0;
 }
 
+static enum startup_identity identity_of(const struct member *m, const struct initial_cluster *list,
+                                         const char *name)
+{
+    const struct initial_member *own = initial_cluster_find(list, name);
+    const struct initial_member *named = initial_cluster_find(list, m->name);
+    if (own != NULL && member_has_any_peer_url(m, &own->urls)) {
+        return STARTUP_IDENTITY_OWN; /* under another name, it is being renamed */
+    }
+    if (!has_served(m)) {
+        return STARTUP_IDENTITY_UNLISTED;
+    }
+    return initial_cluster_find_url(list, &m->peer_urls) != NULL || (named != NULL && named != own)
+               ? STARTUP_IDENTITY_OTHER_ENTRY
+               : STARTUP_IDENTITY_MOVED;
+}
+
 enum startup_identity startup_identify(const struct restore_staging *dirs, const char *name,
                                        const char *list, struct buf *stored)
 {
@@ -60,13 +76,8 @@ enum startup_identity startup_identify(const struct restore_staging *dirs, const
     struct initial_cluster ic = {0};
     struct member self;
     if (self_read(dirs, &self) && initial_cluster_parse(list, &ic, NULL) == 0) {
-        const struct initial_member *own = initial_cluster_find(&ic, name);
         buf_printf(stored, "%s=%s", self.name, self.peer_urls.items[0]);
-        identity = own != NULL && member_has_any_peer_url(&self, &own->urls) ? STARTUP_IDENTITY_OWN
-                   : initial_cluster_find_url(&ic, &self.peer_urls) != NULL
-                       ? STARTUP_IDENTITY_OTHER_ENTRY
-                   : has_served(&self) ? STARTUP_IDENTITY_MOVED
-                                       : STARTUP_IDENTITY_UNLISTED;
+        identity = identity_of(&self, &ic, name);
     }
     identity = env_exists(dirs->disk, marker) ? STARTUP_IDENTITY_REMOVED : identity;
     initial_cluster_deinit(&ic);

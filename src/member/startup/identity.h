@@ -13,9 +13,9 @@
 enum startup_identity {
     STARTUP_IDENTITY_UNKNOWN, /* unreadable, in use, or it has not received the member list */
     STARTUP_IDENTITY_OWN,
-    STARTUP_IDENTITY_OTHER_ENTRY, /* its peer URL is that of another listed machine */
-    STARTUP_IDENTITY_MOVED,       /* its peer URL is not listed, and it has served */
-    STARTUP_IDENTITY_UNLISTED,    /* its peer URL is not listed, and it has never served */
+    STARTUP_IDENTITY_OTHER_ENTRY, /* its peer URL or its name is that of another listed machine */
+    STARTUP_IDENTITY_MOVED,       /* its peer URL is not listed */
+    STARTUP_IDENTITY_UNLISTED,    /* not OWN, and it has never served */
     STARTUP_IDENTITY_REMOVED,     /* startup_removal_record has marked it */
 };
 

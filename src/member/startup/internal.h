@@ -61,7 +61,9 @@ struct startup {
     bool is_open;              /* open_member has succeeded */
     uint64_t flags_cluster_id; /* the IDs that a bootstrap would use; 0: the flags are invalid */
     uint64_t flags_member_id;
-    bool had_data_dir;  /* before this start */
+    bool had_data_dir;       /* before this start */
+    uint64_t arrival_end_ms; /* until then, facts.is_data_arriving may hold */
+    bool has_polled;
     struct buf stored;  /* see struct startup_details */
     struct buf *error;  /* why the startup fails */
     struct buf reason;  /* why it waits */

@@ -245,6 +245,7 @@ void startup_poll_peers(struct startup *st)
     }
     live_peer_choose(st);
     facts_summarize(st);
+    st->has_polled = true;
 }
 
 /* ---- messages ---- */

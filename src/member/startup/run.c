@@ -11,7 +11,7 @@
 #include "membership/initial_cluster.h"
 #include "startup/internal.h"
 
-enum { REPORT_PERIOD_MS = 10000 };
+enum { REPORT_PERIOD_MS = 10000, ARRIVAL_MAX_MS = 300000 };
 
 /* ---- waiting ---- */
 
@@ -31,13 +31,19 @@ bool startup_status_report(struct startup *st, const char *prefix)
     return true;
 }
 
-/* Publishes st->reason, and pauses until the next poll. */
-static int keep_waiting(struct startup *st)
+static int poll_pause(struct startup *st)
 {
     if (st->options.is_canceled != NULL && st->options.is_canceled(st->options.arg)) {
         buf_append_cstr(st->error, "the start was canceled");
         return ERR_CLOSED;
     }
+    startup_pause(st, STARTUP_POLL_PERIOD_MS);
+    return 0;
+}
+
+/* Publishes st->reason, and pauses until the next poll. */
+static int keep_waiting(struct startup *st)
+{
     st->is_restoring = st->is_staged && !startup_is_bootstrapping(st);
     if (!st->is_restoring && !slice_equal(buf_slice(&st->reason), buf_slice(&st->status))) {
         st->reported_ms = 0;
@@ -51,11 +57,19 @@ static int keep_waiting(struct startup *st)
         log_warn("this machine has no data and waits to join its cluster",
                  LOG_STR("reason", reason));
     }
-    startup_pause(st, STARTUP_POLL_PERIOD_MS);
-    return 0;
+    return poll_pause(st);
 }
 
 /* ---- facts ---- */
+
+static void identify(struct startup *st)
+{
+    buf_clear(&st->stored);
+    if (st->facts.has_join_list) {
+        st->facts.identity = startup_identify(&st->staging, st->member->name,
+                                              st->member->initial_cluster, &st->stored);
+    }
+}
 
 /* Data that was seen or installed counts from then on. If it vanishes, the driver fails. */
 static int disk_inspect(struct startup *st)
@@ -70,10 +84,12 @@ static int disk_inspect(struct startup *st)
         log_warn("the member's data has appeared, probably because its volume was mounted; "
                  "starting with it");
         st->is_staged = false;
+        f->is_data_arriving = f->has_join_list && f->state != STARTUP_WAL_ONLY;
+        st->arrival_end_ms = env_mono_ms(st->env) + ARRIVAL_MAX_MS;
+        st->reported_ms = 0;
     }
-    if (st->result->has_data && f->has_join_list) {
-        f->identity = startup_identify(&st->staging, st->member->name, st->member->initial_cluster,
-                                       &st->stored);
+    if (st->result->has_data) {
+        identify(st);
     }
     if (st->result->has_data || f->has_standby_source) {
         return 0;
@@ -164,12 +180,35 @@ static int standby_open(struct startup *st)
     return err;
 }
 
+/* `snapshot restore` writes the database, then the WAL, and then locks the database again. The data
+ * is complete when it could be identified twice in a row. */
+static int data_await(struct startup *st)
+{
+    struct startup_facts *f = &st->facts;
+    bool was_known = f->identity != STARTUP_IDENTITY_UNKNOWN;
+    startup_stop_listening(st); /* it must no longer answer that it is empty */
+    buf_clear(&st->status);
+    buf_append_cstr(&st->status,
+                    "waiting until the data that has appeared is complete and readable");
+    if (startup_status_report(st, "")) {
+        log_warn(buf_cstr(&st->status), LOG_STR("data-dir", st->member->data_dir));
+    }
+    int err = poll_pause(st);
+    identify(st);
+    if ((was_known && f->identity != STARTUP_IDENTITY_UNKNOWN) ||
+        env_mono_ms(st->env) >= st->arrival_end_ms) {
+        enum startup_state state = startup_inspect(&st->staging);
+        f->state = startup_has_data(state) ? state : f->state;
+        f->is_data_arriving = false;
+    }
+    return err;
+}
+
 static int set_aside(struct startup *st)
 {
     st->result->has_data = false;
     st->facts.identity = STARTUP_IDENTITY_UNKNOWN;
     st->facts.database = STARTUP_DATABASE_UNTRIED;
-    buf_clear(&st->stored);
     return startup_set_aside(&st->staging, st->error);
 }
 
@@ -205,7 +244,11 @@ static int perform(struct startup *st, enum startup_row row)
                      "restoring the backup");
         }
         return member_open(st);
-    case STARTUP_RESYNC: startup_resync(st); return 0;
+    case STARTUP_RESYNC:
+        startup_resync(st);
+        identify(st); /* a corrupt database could not tell */
+        return 0;
+    case STARTUP_AWAIT_DATA: return data_await(st);
     case STARTUP_SET_ASIDE: return set_aside(st);
     case STARTUP_OPEN_STANDBY:
     case STARTUP_SEED: return standby_open(st);

@@ -12,6 +12,7 @@
 #include "ctl/config_file.h"
 #include "ctl/peer_port.h"
 #include "ctl/pki_cmd.h"
+#include "health/conditions.h"
 #include "os/os.h"
 #include "tls/texts.h"
 
@@ -20,6 +21,7 @@ enum {
     START_MS = 30000,
     PROBE_TIMEOUT_MS = 2000,
     PROBE_PAUSE_MS = 200,
+    QUIET_PROBES = 10,           /* before a wait is reported */
     ROOT_VALIDITY_S = 24 * 3600, /* the key exists only in this process */
 };
 
@@ -161,6 +163,19 @@ static int service_start(struct install_plan *p)
 
 /* ---- verifying the result ---- */
 
+/* Without an advertised URL, the server uses its entry's host and the port of its first listener. */
+static const char *own_client_url(struct install_plan *p)
+{
+    const char *advertised = install_plan_setting(p, "ETCD_ADVERTISE_CLIENT_URLS");
+    const char *urls =
+        advertised[0] != '\0' ? advertised : install_plan_setting(p, "ETCD_LISTEN_CLIENT_URLS");
+    const char *first = ctl_cstr(p->c, slice_make(urls, strcspn(urls, ","))),
+               *port = strrchr(first, ':');
+    return advertised[0] != '\0' ? first
+           : port != NULL        ? ctl_pki_path(p->c, "https://%s%s", p->self->host, port)
+                                 : client_url(p->c, p->self);
+}
+
 /* Makes all later connections go to this member, as root. */
 static int connection_prepare(struct install_plan *p)
 {
@@ -173,7 +188,6 @@ static int connection_prepare(struct install_plan *p)
                                     .cert_file = "(temporary)",
                                     .key_file = "(temporary)",
                                     .ca_file = p->member_dir};
-    const char *advertised = install_plan_setting(p, "ETCD_ADVERTISE_CLIENT_URLS");
     struct pki_pair pair = {0};
     struct buf cas = BUF_INIT;
     buf_append_slice(&cas, pki_ca_bundle(p->client_ca));
@@ -188,17 +202,11 @@ static int connection_prepare(struct install_plan *p)
         net_tls_profile_init(&c->tls.profile, c->tls.context);
         c->tls.profile.alpn = "h2";
         c->endpoints = arena_alloc(&c->cli->arena, sizeof(*c->endpoints));
-        c->endpoints[0] = advertised[0] != '\0' ? slice_make(advertised, strcspn(advertised, ","))
-                                                : slice_cstr(client_url(c, p->self));
+        c->endpoints[0] = slice_cstr(own_client_url(p));
         c->endpoint_count = 1;
         c->has_settings = true;
     }
     return ctl_pki_status(c, err);
-}
-
-static bool responds(struct ctl *c, const char *url, const char *path)
-{
-    return ctl_http_get(c, url, path, PROBE_TIMEOUT_MS).status == 200;
 }
 
 static int start_await(struct install_plan *p)
@@ -207,7 +215,7 @@ static int start_await(struct install_plan *p)
     const char *url = ctl_cstr(c, c->endpoints[0]);
     uint64_t end_ms = env_mono_ms(c->env) + START_MS;
     ctl_flush(c);
-    while (!responds(c, url, "/livez")) {
+    while (ctl_http_get(c, url, "/livez", PROBE_TIMEOUT_MS).status != 200) {
         if (env_mono_ms(c->env) >= end_ms) {
             return cli_fail(&c->fail, CLI_RC_ERROR,
                             "cairn.service is enabled, but does not respond at %s after %d s. Run "
@@ -220,43 +228,50 @@ static int start_await(struct install_plan *p)
     return 0;
 }
 
-/* A machine that waits has no /version. A member with data may be needed for the quorum, so it
- * waits only for a cluster that already has one. */
-static bool is_cluster_running(struct install_plan *p)
+/* Returns true unless the member votes, or has found no cluster to join. It does not respond while it
+ * opens its data. */
+static bool is_joining(struct net_response health)
 {
-    bool is_running = false;
-    for (size_t i = 0; !is_running && i < p->list.count; i++) {
-        const struct join_entry *e = &p->list.items[i];
-        is_running = e != p->self &&
-                     responds(p->c, client_url(p->c, e), p->has_data ? "/health" : "/version");
+    struct json_reader r;
+    struct buf key = BUF_INIT, reason = BUF_INIT;
+    json_init(&r, health.body);
+    for (bool is_ok = json_object_begin(&r); is_ok && json_object_next(&r, &key);) {
+        is_ok = json_key_is(&key, "reason") ? json_string(&r, &reason) : json_skip(&r);
     }
-    return is_running;
+    bool result =
+        json_end(&r) != 0 || strcmp(buf_cstr(&reason), conditions[CONDITION_JOINING].reason) == 0;
+    buf_deinit(&key);
+    buf_deinit(&reason);
+    return result;
 }
 
-/* The caller may stop the next machine as soon as this returns. */
-static int vote_await(struct install_plan *p)
+/* The caller may stop the next machine as soon as `install` returns. */
+static int vote_await(struct install_plan *p, bool *out_is_healthy)
 {
     struct ctl *c = p->c;
     const char *url = ctl_cstr(c, c->endpoints[0]);
-    uint64_t wait_ms = (uint64_t)cli_number(c->cli, "wait") / 1000000,
-             start_ms = env_mono_ms(c->env);
-    buf_printf(&c->out,
-               "The cluster is running. Waiting until %s votes; `systemctl status cairn` shows the "
-               "progress.\n",
-               p->self->name);
-    ctl_flush(c);
-    while (!responds(c, url, "/health?exclude=NOSPACE")) {
+    uint64_t wait_ms = (uint64_t)cli_number(c->cli, "wait") / 1000000;
+    uint64_t start_ms = env_mono_ms(c->env);
+    struct net_response health;
+    for (unsigned n = 0; is_joining(health = ctl_http_get(c, url, "/health", PROBE_TIMEOUT_MS));
+         n++) {
         if (env_mono_ms(c->env) - start_ms >= wait_ms) {
             return cli_fail(
                 &c->fail, CLI_RC_ERROR,
-                "%s is not a healthy voter after %" PRIu64
+                "%s is not a voter after %" PRIu64
                 " s, so do not stop another member yet. `systemctl status cairn` gives the reason. "
-                "It keeps trying; run this command again to wait longer",
+                "Run this command again to wait longer",
                 p->self->name, wait_ms / 1000);
+        }
+        if (n == QUIET_PROBES) {
+            buf_printf(&c->out,
+                       "Waiting until %s votes; `systemctl status cairn` shows the progress.\n",
+                       p->self->name);
+            ctl_flush(c);
         }
         ctl_sleep(c, PROBE_PAUSE_MS);
     }
-    buf_printf(&c->out, "%s is a voter.\n", p->self->name);
+    *out_is_healthy = health.status == 200;
     return 0;
 }
 
@@ -281,15 +296,18 @@ static int backup_verify(struct ctl *c)
 static int cluster_create(struct install_plan *p)
 {
     struct ctl *c = p->c;
-    bool is_running = is_cluster_running(p);
-    int rc = is_running ? vote_await(p) : 0;
-    if (rc != 0 || !cli_bool(c->cli, "bootstrap")) {
-        buf_append_cstr(&c->out,
-                        p->has_data || is_running
-                            ? ""
-                            : "No other member responds, so it waits. For a new cluster, "
-                              "install the other machines, the last one with --bootstrap.\n");
+    bool is_healthy = false;
+    int rc = vote_await(p, &is_healthy);
+    if (rc != 0) {
         return rc;
+    }
+    if (!cli_bool(c->cli, "bootstrap")) {
+        buf_printf(&c->out, "%s %s\n", p->self->name,
+                   is_healthy ? "is a voter."
+                              : "is not healthy yet; `systemctl status cairn` gives the reason. "
+                                "For a new cluster, "
+                                "install the other machines, the last one with --bootstrap.");
+        return 0;
     }
     ctl_flush(c);
     rc = ctl_bootstrap(c, &p->list);

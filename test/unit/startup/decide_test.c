@@ -19,6 +19,7 @@ static const char *const actions[] = {
     [STARTUP_OBSERVE] = "read the repository and poll the peers",
     [STARTUP_START] = "start",
     [STARTUP_RESYNC] = "resync",
+    [STARTUP_AWAIT_DATA] = "wait for up to five minutes",
     [STARTUP_SET_ASIDE] = "move its data aside, and decide as for an empty machine",
     [STARTUP_OPEN_STANDBY] = "start as a standby",
     [STARTUP_SEED] = "seed",
@@ -69,6 +70,7 @@ static void on_decide(void *is_listed, const struct script_cmd *cmd, struct buf 
         .mode = choice(cmd, "restore", "refuse none latest"),
         .has_join_list = script_has(cmd, "join"),
         .is_existing_cluster = script_has(cmd, "join") || script_has(cmd, "existing"),
+        .is_data_arriving = script_has(cmd, "arriving"),
         .has_other_list = script_has(cmd, "other-list"),
         .identity = choice(cmd, "identity", "unknown own other-entry moved unlisted removed"),
         .has_repository = !script_has(cmd, "no-repository"),
@@ -101,7 +103,8 @@ static void on_command(void *arg, const struct script_cmd *cmd, struct buf *out)
 {
     static const struct script_command table[] = {
         {"decide", 0,
-         "other-list identity restore join existing no-repository standby-of disk database "
+         "arriving other-list identity restore join existing no-repository standby-of disk "
+         "database "
          "no-resync bootstrap-plan "
          "other-settings failed plan-running repo peers standing named requested opposed",
          on_decide},
@@ -186,6 +189,9 @@ static const char *violation_with_data(const struct startup_facts *f, enum start
 {
     bool is_standby = f->state == STARTUP_STANDBY;
     bool is_misplaced = f->has_standby_source && !is_standby;
+    if (f->is_data_arriving) {
+        return action == STARTUP_AWAIT_DATA ? NULL : "it uses data that may be incomplete";
+    }
     if (f->identity == STARTUP_IDENTITY_OTHER_ENTRY || f->identity == STARTUP_IDENTITY_UNLISTED) {
         return action == STARTUP_REFUSE ? NULL : "it uses another machine's disk";
     }
@@ -225,10 +231,10 @@ static bool local_facts_set(uint32_t n, struct startup_facts *f)
     f->state = digit(&n, STARTUP_DATABASE_ONLY + 1);
     f->database = digit(&n, STARTUP_DATABASE_UNUSABLE + 1);
     f->identity = digit(&n, STARTUP_IDENTITY_REMOVED + 1);
-    bool *flags[] = {&f->has_other_list,  &f->has_join_list,      &f->is_existing_cluster,
-                     &f->has_repository,  &f->has_standby_source, &f->may_resync,
-                     &f->is_standby_open, &f->is_bootstrap_plan,  &f->is_plan_current,
-                     &f->has_failed};
+    bool *flags[] = {&f->is_data_arriving,    &f->has_other_list,  &f->has_join_list,
+                     &f->is_existing_cluster, &f->has_repository,  &f->has_standby_source,
+                     &f->may_resync,          &f->is_standby_open, &f->is_bootstrap_plan,
+                     &f->is_plan_current,     &f->has_failed};
     for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
         *flags[i] = digit(&n, 2);
     }
@@ -251,7 +257,7 @@ static bool observed_facts_set(uint32_t n, struct startup_facts *f)
 /* --join implies an existing cluster, and the facts about a member's files need such files. */
 static bool is_possible(const struct startup_facts *f)
 {
-    bool is_identified = f->identity != STARTUP_IDENTITY_UNKNOWN;
+    bool is_identified = f->identity != STARTUP_IDENTITY_UNKNOWN || f->is_data_arriving;
     return (f->has_join_list ? f->is_existing_cluster : !is_identified && !f->has_other_list) &&
            (startup_has_data(f->state) ||
             (!is_identified && f->database == STARTUP_DATABASE_UNTRIED));
