@@ -23,7 +23,9 @@ static void on_check_timer(struct env_timer *t)
     struct service *s = container_of(t, struct service, leader.timer);
     struct core_status st;
     core_status(s->core, &st);
-    s->leader.leaderless_checks = st.leader == 0 ? s->leader.leaderless_checks + 1 : 0;
+    /* A member that notices its leader's end early must not give up earlier than etcd does. */
+    bool is_leaderless = st.leader == 0 && !st.is_replacing_leader;
+    s->leader.leaderless_checks = is_leaderless ? s->leader.leaderless_checks + 1 : 0;
     if (s->leader.leaderless_checks >= LEADERLESS_ROUNDS) {
         s->leader.leaderless_checks = 0;
         while (!list_is_empty(&s->leader.streams)) {

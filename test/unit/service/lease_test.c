@@ -371,6 +371,9 @@ static void leader_loss_ends_require_leader_streams(void **state)
     fake.status.leader = FAKE_SELF;
     run_leader_checks(1);
     fake.status.leader = 0;
+    fake.status.is_replacing_leader = true; /* etcd would still report the old leader */
+    run_leader_checks(1);
+    fake.status.is_replacing_leader = false;
     run_leader_checks(2);
     assert_false(fx.r.is_done);
     struct core_request *r = fake_peek(CORE_LEASE_RENEW);
