@@ -214,6 +214,7 @@ int main(int argc, char **argv)
             }
         }
     }
-    (void)printf("%s: %llu faults\n", scenario, (unsigned long long)count);
+    (void)printf("%s: %llu faults\n%d passed, %d failed\n", scenario, (unsigned long long)count,
+                 count > 0, count == 0);
     return count == 0;
 }

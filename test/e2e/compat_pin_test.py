@@ -297,9 +297,9 @@ def test_backup_restore_uses_the_pin(t):
 
 
 def test_status_of_3_5_with_a_login_and_a_dead_endpoint(t):
-    s = t.server().start()
+    s = t.server(args=['--bcrypt-cost=4']).start()  # the login must fit into the timeout that the dead endpoint uses up
     for command in ('user add root:p', 'user grant-role root root', 'auth enable'):
         s.ctl(*command.split())
-    out, log, rc = t.run([t.bin('etcdctl'), '--user=root:p', '--dial-timeout=1s', f'--endpoints={s.url},127.0.0.1:{free_port()}',
+    out, log, rc = t.run([t.bin('etcdctl'), '--user=root:p', '--dial-timeout=10s', f'--endpoints={s.url},127.0.0.1:{free_port()}',
                           'endpoint', 'status'], env={VARIABLE: '3.5'}, ok=False)
     assert rc == 1 and out.startswith(s.url) and 'Failed to get the status of endpoint' in log, (out, log, rc)

@@ -40,8 +40,9 @@ def test_a_silent_name_delays_no_other(t, stack):
 def test_the_last_answer_serves_without_dns(t, stack):
     lab = Lab(t, stack)
     with lab.firewall(lab.cluster.members, 'udp sport 53 drop'):
+        before = lab.entry.log().count('peer became inactive')
         with lab.firewall([lab.leader], 'iifname "ep" meta l4proto tcp reject with tcp reset'):
-            lab.entry.wait_for_log('connection refused')
+            until('the connection is reset', lambda: lab.entry.log().count('peer became inactive') > before)
         assert lab.wait_for(lab.leader).startswith('back')
 
 
