@@ -66,6 +66,7 @@ nav:
       - troubleshooting/crashes.md
   - Recovery:
       - how-to/disaster-recovery.md
+      - how-to/restore.md
       - how-to/replace-member.md
       - how-to/self-replacing-members.md
       - how-to/recover-from-quorum-loss.md
@@ -137,6 +138,7 @@ nav:
       - internals/backup.md
       - internals/integrity.md
       - internals/startup.md
+      - internals/restore.md
       - internals/join.md
       - internals/standby.md
       - internals/fairness.md

@@ -226,7 +226,8 @@ static void process_run(void *process)
         .is_bootstrap_requested = is_bootstrap_requested,
         .store = p->restore_store,
         .arg = p};
-    p->err = startup_run(&o, &p->result, &p->error);
+    p->err =
+        c->command != NULL ? c->command(&o, &p->error) : startup_run(&o, &p->result, &p->error);
     strv_deinit(&peer_urls);
 }
 
@@ -273,6 +274,16 @@ struct sim_process *sim_process_start(struct sim_processes *all, struct sim_host
     return p;
 }
 
+static bool is_in_use(const struct sim_processes *all, const struct sim_host *host)
+{
+    for (size_t i = 0; i < all->count; i++) {
+        if (all->all[i]->host == host) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void sim_processes_poll(struct sim_processes *all)
 {
     for (size_t i = all->count; i-- > 0;) {
@@ -282,7 +293,9 @@ void sim_processes_poll(struct sim_processes *all)
             struct sim_host *host = p->host;
             all->retired_count--;
             sim_process_destroy(p);
-            sim_host_remove(host);
+            if (!is_in_use(all, host)) {
+                sim_host_remove(host);
+            }
         }
     }
 }
@@ -338,9 +351,12 @@ struct sim_host *sim_machine_crash(struct sim_host *host, struct sim_process *p,
     if (is_power_loss) {
         sim_disk_crash(sim_host_disk(next), (enum sim_crash_policy)policy, prng_next(prng));
     }
-    if (p != NULL) {
-        retire(p);
-    } else {
+    for (size_t i = 0; p != NULL && i < p->owner->count; i++) {
+        if (p->owner->all[i]->host == host) {
+            retire(p->owner->all[i]);
+        }
+    }
+    if (p == NULL) {
         sim_host_remove(host);
     }
     return next;

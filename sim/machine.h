@@ -45,6 +45,8 @@ struct sim_process_config {
     const char *standby_of;
     bool repairs;           /* --repair */
     size_t watch_scans_max; /* watchers examined per loop iteration; 0: default */
+    /* If set, the process runs this command beside the server, with the same settings. */
+    int (*command)(const struct startup_options *options, struct buf *error);
     const struct sim_process_events *events;
     void *arg;
 };
@@ -86,7 +88,7 @@ void sim_process_stop(struct sim_process *p);
 /* Frees a process that has ended. */
 void sim_process_destroy(struct sim_process *p);
 /* Kills `p`, which may be NULL, or cuts the power of its host. Returns the host that replaces
- * `host`. The caller must no longer use `p`. */
+ * `host`. The caller must no longer use `p`, or a command of that host. */
 struct sim_host *sim_machine_crash(struct sim_host *host, struct sim_process *p, bool is_power_loss,
                                    struct prng *prng);
 /* Sets the duration of the host's disk jobs, relative to that of a WAL write. */

@@ -38,7 +38,8 @@ if get_option('tests')
 
   # Mistakes with two clusters. `make sim-join` runs more seeds.
   two_clusters = executable('two_clusters', files('two_clusters.c'), include_directories: inc, dependencies: machine_dep)
-  test('sim-two-clusters', two_clusters, args: ['--count', '40'], suite: 'sim', timeout: 1200)
+  test('sim-two-clusters', two_clusters, args: ['--count', '25'], suite: 'sim', timeout: 1200)
+  test('sim-restores', two_clusters, args: ['--restores', '--count', '25'], suite: 'sim', timeout: 1200)
 
   # The simulation of a standby. `make sim-standby` runs more seeds.
   sim_standby = executable('standby', files('standby.c', 'standby_checker.c'),

@@ -3,15 +3,20 @@
  * Simulates an administrator's mistakes with two clusters, production and staging, that share a
  * network and use --join.
  *
- *     two_clusters [--seed 1] [--count 1000] [--log]
+ *     two_clusters [--seed 1] [--count 1000] [--restores] [--log]
  *
  * A run creates both clusters and plays two accidents, while machines crash at random. Each
  * accident ends with its correction, after which both clusters must recover.
+ *
+ * With --restores there is only production. Administrators run `cairnctl restore`, `rejoin` and
+ * `restore --cancel` in any order, while machines are wiped, or killed at any disk operation.
  *
  * Invariants, checked after every step:
  * - T1: The serving machines of one list belong to one cluster.
  * - T2: No machine serves the other cluster's data, or data that is older than the backup.
  * - T3: No two machines run the same member, and no member stops unless it was replaced.
+ * - T4: A new cluster starts above every revision that was served before.
+ * - T5: A restore deletes no old data (checked at its end).
  */
 #include <inttypes.h>
 #include <stdarg.h>
@@ -21,13 +26,16 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "core/components.h"
+#include "env/data_dir.h"
 #include "mvcc/mvcc.h"
 #include "sim/bucket.h"
 #include "sim/disk.h"
 #include "sim/machine.h"
+#include "startup/manual_restore.h"
 
 enum { SIZE = 3, MACHINES = 2 * SIZE, ACCIDENTS = 2, LIST_BYTES = 256, KEY_BYTES = 32 };
 enum {
+    COMMANDS_MAX = 80,
     POLL_MS = 100,
     UPLOAD_MS = 10000,
     STAGED_MS = 8000,    /* enough to stage a restore, too short to pass the barrier */
@@ -42,6 +50,14 @@ struct machine {
     char peer_url[32], client_url[32];
     uint64_t start_ms; /* UINT64_MAX: it stays down */
     bool may_be_removed;
+    uint64_t old_cluster_id; /* of the data that it must keep; 0: none */
+
+    /* Its last command. */
+    struct sim_process *command; /* NULL unless it runs */
+    enum verb { RESTORE, REJOIN, CANCEL } verb;
+    struct manual_restore_options options;
+    uint64_t rejoin_id;
+    bool has_succeeded, must_restart;
 
     /* Its settings. */
     char name[8], list[LIST_BYTES];
@@ -57,11 +73,16 @@ struct cluster {
     struct sim_bucket *bucket;
     unsigned written, backed_up; /* numbers of the newest keys */
     bool wants_bootstrap;
+    uint64_t served_id; /* the cluster that has served last, and its highest revision */
+    int64_t served_revision;
 };
 
 static struct {
     uint64_t seed;
-    const char *phase;
+    const char *phase, *wal_dir;
+    bool restores;
+    struct env_file *snapshot;
+    int64_t snapshot_revision;
     struct sim *sim;
     struct prng prng;
     struct sim_processes processes;
@@ -83,9 +104,9 @@ PRINTF_LIKE(1, 2) static _Noreturn void fail(const char *format, ...)
     (void)fputs("BROKEN ", stderr);
     (void)vfprintf(stderr, format, args);
     va_end(args);
-    (void)fprintf(stderr,
-                  "\n%s, %" PRIu64 " ms\nreplay: build/sim/two_clusters --seed %" PRIu64 " --log\n",
-                  w.phase, now_ms(), w.seed);
+    (void)fprintf(
+        stderr, "\n%s, %" PRIu64 " ms\nreplay: build/sim/two_clusters --seed %" PRIu64 "%s --log\n",
+        w.phase, now_ms(), w.seed, w.restores ? " --restores" : "");
     _Exit(1);
 }
 
@@ -135,9 +156,11 @@ static void settings_reset(struct cluster *c)
 static void stop(struct machine *m)
 {
     m->start_ms = UINT64_MAX;
-    if (m->process != NULL) {
-        m->host = sim_machine_crash(m->host, m->process, draw(2) == 0, &w.prng);
-        m->process = NULL;
+    m->must_restart = false;
+    if (m->process != NULL || m->command != NULL) {
+        m->host = sim_machine_crash(m->host, m->process != NULL ? m->process : m->command,
+                                    draw(2) == 0, &w.prng);
+        m->process = m->command = NULL;
     }
 }
 
@@ -150,6 +173,7 @@ static void wipe(struct machine *m)
 {
     stop(m);
     sim_host_disk_set(m->host, sim_disk_create());
+    m->old_cluster_id = 0;
 }
 
 /* Stops the machine and returns a copy of its disk. */
@@ -168,7 +192,10 @@ static void each(struct cluster *c, void (*action)(struct machine *m))
 
 static void on_fatal(void *machine, int err, const char *text)
 {
-    fail("T3: %s fails: %s: %s", ((struct machine *)machine)->peer_url, err_name(err), text);
+    const struct machine *m = machine;
+    if (sim_process_is_alive(m->process)) {
+        fail("T3: %s fails: %s: %s", m->peer_url, err_name(err), text);
+    }
 }
 
 static void on_removed(void *machine)
@@ -179,13 +206,13 @@ static void on_removed(void *machine)
     }
 }
 
-static void start(struct machine *m)
+static struct sim_process_config config_of(struct machine *m)
 {
     static const struct sim_process_events events = {.on_fatal = on_fatal,
                                                      .on_removed = on_removed};
     const struct driver_config driver = {.name = m->name,
                                          .data_dir = "d",
-                                         .wal_dir = "",
+                                         .wal_dir = w.wal_dir,
                                          .initial_cluster = m->list,
                                          .initial_cluster_token = "t",
                                          .is_existing_cluster = true,
@@ -211,6 +238,12 @@ static void start(struct machine *m)
                                    .events = &events,
                                    .arg = m};
     c.node.has_join_list = true;
+    return c;
+}
+
+static void start(struct machine *m)
+{
+    const struct sim_process_config c = config_of(m);
     m->process = sim_process_start(&w.processes, m->host, &c);
     sim_machine_latency_set(m->host, 0, 2000000);
 }
@@ -276,9 +309,56 @@ static void pair_check(const struct machine *a, const struct machine *b)
     }
 }
 
+static void revision_check(const struct machine *m)
+{
+    const struct core *core = sim_process_core(m->process);
+    struct cluster *c = m->cluster;
+    if (core_cluster_id(core) != c->served_id && core_rev(core) <= c->served_revision) {
+        fail("T4: %s serves revision %" PRId64 " after %" PRId64, m->peer_url, core_rev(core),
+             c->served_revision);
+    }
+    c->served_id = core_cluster_id(core);
+    c->served_revision = core_rev(core) > c->served_revision ? core_rev(core) : c->served_revision;
+}
+
+/* Acts as systemd, and collects the result of a command. */
+static void supervise(struct machine *m)
+{
+    if (sim_disk_is_cut(sim_host_disk(m->host))) {
+        stop(m);
+        start_soon(m);
+    }
+    if (m->command != NULL && sim_process_has_ended(m->command)) {
+        log_info("command ended", LOG_STR("on", m->name),
+                 LOG_STR("error", buf_cstr(&m->command->error)));
+        m->has_succeeded = m->command->err == 0;
+        sim_process_destroy(m->command);
+        m->command = NULL;
+    }
+    if (m->process != NULL && sim_process_has_ended(m->process)) {
+        log_info("server ended", LOG_STR("on", m->name),
+                 LOG_STR("error", buf_cstr(&m->process->error)));
+        sim_process_destroy(m->process);
+        m->process = NULL;
+        start_soon(m);
+    }
+    if (m->must_restart && m->process == NULL) {
+        m->must_restart = false;
+        start_soon(m);
+    } else if (m->must_restart && m->process->node != NULL) {
+        sim_process_stop(m->process); /* a waiting process reads the marker by itself */
+    }
+}
+
 static void machine_poll(struct machine *m)
 {
     const struct cluster *other = m->cluster == &w.production ? &w.staging : &w.production;
+    if (w.restores) {
+        supervise(m);
+    }
+    if (sim_process_is_ready(m->process)) {
+        revision_check(m);
+    }
     if (m->process == NULL && now_ms() >= m->start_ms) {
         start(m);
     }
@@ -523,6 +603,216 @@ static void growth_without_backup(void)
     start_soon(&c->machines[2]);
 }
 
+/* ---- cairnctl restore ---- */
+
+static struct machine *machine_of(void *process)
+{
+    return ((struct sim_process *)process)->config.arg;
+}
+
+static void on_output(void *process, const char *text)
+{
+    log_info(text, LOG_STR("on", machine_of(process)->name));
+}
+
+static int on_restart(void *process, struct buf *error)
+{
+    (void)error;
+    machine_of(process)->must_restart |= sim_process_is_alive(process);
+    return 0;
+}
+
+/* The disk of a learner may hold no data yet. */
+static int on_question(void *process, enum restore_question question, struct buf *error)
+{
+    (void)error;
+    return question == RESTORE_ASK_OLDER && machine_of(process)->options.source == RESTORE_FROM_DISK
+               ? ERR_REJECTED
+               : 0;
+}
+
+static int command_run(const struct startup_options *settings, struct buf *error)
+{
+    const struct machine *m = machine_of(settings->arg);
+    struct manual_restore_options o = m->options;
+    o.member = *settings;
+    o.member.on_status = on_output;
+    return m->verb == RESTORE  ? manual_restore_run(&o, error)
+           : m->verb == CANCEL ? manual_restore_cancel(&o, error)
+                               : manual_restore_rejoin(&o, m->rejoin_id, error);
+}
+
+/* Sources 0 and 1 lack the newest key. A short wait stands for Ctrl-C. */
+static void command_start(struct machine *m, enum verb verb, uint64_t source, const char *without)
+{
+    static const enum restore_source sources[] = {RESTORE_FROM_SNAPSHOT, RESTORE_FROM_BACKUP,
+                                                  RESTORE_FROM_BACKUP, RESTORE_FROM_DISK};
+    struct sim_process_config c = config_of(m);
+    if (m->command != NULL) {
+        return;
+    }
+    m->verb = verb;
+    m->has_succeeded = false;
+    m->options =
+        (struct manual_restore_options){.wait_ms = draw(ACCIDENT_MS / 2),
+                                        .restart = on_restart,
+                                        .source = sources[source],
+                                        .path = "",
+                                        .snapshot = w.snapshot,
+                                        .target = {source == 1 ? BACKUP_TO_REVISION : BACKUP_LATEST,
+                                                   source == 1 ? w.snapshot_revision : 0},
+                                        .request_hash = source,
+                                        .skips_hash_check = true,
+                                        .confirm = on_question};
+    c.command = command_run;
+    c.without = without;
+    m->command = sim_process_start(&w.processes, m->host, &c);
+}
+
+static uint64_t marker_of(const struct machine *m)
+{
+    const struct restore_staging dirs = {.disk = sim_host_env(m->host)->disk, .data_dir = "d"};
+    struct restore_markers list = {0};
+    struct buf ignored = BUF_INIT;
+    (void)!restore_markers_load(&dirs, &list, &ignored);
+    buf_deinit(&ignored);
+    return restore_markers_current(&list).cluster_id;
+}
+
+static void rejoin(struct machine *m, const struct machine *to)
+{
+    if (m->command == NULL) {
+        m->rejoin_id = marker_of(to) != 0 ? marker_of(to) : m->cluster->served_id;
+        command_start(m, REJOIN, 0, NULL);
+    }
+}
+
+static void administer_at_random(bool wipes)
+{
+    struct machine *m = &w.machines[draw(SIZE)];
+    struct sim_disk *disk = sim_host_disk(m->host);
+    uint64_t kind = draw(20);
+    if (kind < 5) {
+        command_start(m, RESTORE, draw(4), NULL);
+    } else if (kind < 14) {
+        rejoin(m, &w.machines[draw(SIZE)]);
+    } else if (kind < 16) {
+        command_start(m, CANCEL, 0, NULL);
+    } else if (kind < 19) {
+        sim_disk_power_cut_after(disk, sim_disk_op_count(disk) + draw(draw(2) == 0 ? 20 : 150));
+    } else if (wipes) {
+        wipe(m);
+        start_soon(m);
+    }
+    run_for(draw(3) == 0 ? 0 : draw(3000));
+}
+
+static void cancel(struct machine *m)
+{
+    command_start(m, CANCEL, 0, NULL);
+}
+
+static void command_await(struct machine *m)
+{
+    while (m->command != NULL) { /* its waits are bounded */
+        run_for(1000);
+    }
+}
+
+/* Follows the documented procedure, perhaps without one machine, and checks the data. */
+static void restore_as_documented(unsigned lost_key)
+{
+    uint64_t first = draw(SIZE), source = draw(2), end_ms = now_ms() + SETTLE_MS;
+    struct machine *m = &w.machines[first], *second = &w.machines[(first + 1) % SIZE],
+                   *third = &w.machines[(first + 2) % SIZE];
+    bool excludes = draw(3) == 0;
+    if (excludes) {
+        stop(third);
+    }
+    for (m->has_succeeded = false; !m->has_succeeded; run_for(1000)) {
+        if (now_ms() >= end_ms) {
+            fail("liveness: the restore on %s does not succeed", m->name);
+        }
+        command_start(m, RESTORE, source, excludes ? third->name : NULL);
+        if (marker_of(m) != 0) {
+            rejoin(excludes || draw(2) == 0 ? second : third, m);
+        }
+    }
+    rejoin(third, m);
+    settle(m->cluster);
+    if (has_key(m, m->cluster, lost_key)) {
+        fail("T2: the restore has kept a later write");
+    }
+}
+
+static bool holds_old_data(const struct machine *m, const char *dir, const char *wal_dir)
+{
+    const struct offline_member_dirs dirs = {sim_host_env(m->host)->disk, dir, wal_dir};
+    struct offline_member found;
+    struct buf ignored = BUF_INIT;
+    bool holds = offline_member_open(&dirs, &found, &ignored) == 0 &&
+                 found.ids.cluster_id == m->old_cluster_id && found.revision > w.snapshot_revision;
+    offline_member_close(&found);
+    buf_deinit(&ignored);
+    return holds;
+}
+
+static void old_data_check(struct machine *m)
+{
+    struct strv names = {0};
+    if (marker_of(m) != 0) {
+        fail("liveness: the voter %s has a marker", m->name);
+    }
+    stop(m);
+    bool is_kept = m->old_cluster_id == 0 || holds_old_data(m, "d", w.wal_dir);
+    ensure(env_list_names(sim_host_env(m->host)->disk, "d", &names) == 0);
+    for (size_t i = 0; i < names.count; i++) {
+        char *dir = env_path_join("d", names.items[i]),
+             *wal = data_dir_path(dir, DATA_DIR_SEPARATE_WAL);
+        is_kept |= holds_old_data(m, dir, w.wal_dir[0] != '\0' ? wal : "");
+        mem_free(wal);
+        mem_free(dir);
+    }
+    strv_deinit(&names);
+    if (!is_kept) {
+        fail("T5: the old data of %s is lost", m->name);
+    }
+}
+
+static void restores(void)
+{
+    struct cluster *c = &w.production;
+    struct sim_disk *saved = sim_disk_clone(sim_host_disk(w.machines[0].host));
+    struct env_disk *disk = sim_disk_env(saved);
+    bool wipes = draw(2) == 0;
+    ensure(disk->ops->open(disk, "d/member/snap/db", ENV_OPEN_READ, 0, &w.snapshot) == 0);
+    w.snapshot_revision = c->served_revision;
+    settle(c);
+    run_for(UPLOAD_MS);
+    for (size_t i = 0; i < SIZE; i++) {
+        w.machines[i].old_cluster_id = c->served_id;
+    }
+    w.phase = "random commands";
+    for (uint64_t n = draw(COMMANDS_MAX); n > 0; n--) {
+        administer_at_random(wipes);
+    }
+    w.phase = "recovery";
+    restart_with_correct_settings(c);
+    for (size_t i = 0; i < SIZE; i++) {
+        sim_disk_power_cut_after(sim_host_disk(w.machines[i].host), UINT64_MAX);
+    }
+    each(c, cancel);
+    each(c, command_await);
+    if (wipes) {
+        restore_as_documented(c->written);
+    }
+    each(c, command_await);
+    settle_and_back_up(c);
+    each(c, old_data_check);
+    w.snapshot->ops->close(w.snapshot);
+    sim_disk_destroy(saved);
+}
+
 /* ---- a run ---- */
 
 static void cluster_create(struct cluster *c)
@@ -566,15 +856,19 @@ static void run_seed(void)
     w.production = (struct cluster){.name = "production",
                                     .prefix = 'm',
                                     .machines = w.machines,
-                                    .size = draw(5) == 0 ? 1 : SIZE};
+                                    .size = draw(5) == 0 && !w.restores ? 1 : SIZE};
     w.staging = (struct cluster){.name = "staging",
                                  .prefix = draw(2) == 0 ? 'm' : 's',
                                  .machines = w.machines + SIZE,
-                                 .size = SIZE};
+                                 .size = w.restores ? 0 : SIZE};
+    w.wal_dir = w.restores && draw(2) == 0 ? "w" : "";
     cluster_create(&w.production);
     cluster_create(&w.staging);
     play("bootstrap", NULL);
-    for (int i = 0; i < ACCIDENTS; i++) {
+    if (w.restores) {
+        restores();
+    }
+    for (int i = 0; !w.restores && i < ACCIDENTS; i++) {
         size_t at = draw(ARRAY_LEN(accidents));
         if (w.production.size < SIZE) {
             play("growth without backup", growth_without_backup);
@@ -600,12 +894,15 @@ int main(int argc, char **argv)
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--log") == 0) {
             level = LOG_INFO;
+        } else if (strcmp(argv[i], "--restores") == 0) {
+            w.restores = true;
         } else if (strcmp(argv[i], "--seed") == 0 && i + 1 < argc) {
             first = strtoull(argv[++i], NULL, 10);
         } else if (strcmp(argv[i], "--count") == 0 && i + 1 < argc) {
             count = strtoull(argv[++i], NULL, 10);
         } else {
-            (void)fputs("usage: two_clusters [--seed n] [--count n] [--log]\n", stderr);
+            (void)fputs("usage: two_clusters [--seed n] [--count n] [--restores] [--log]\n",
+                        stderr);
             return 2;
         }
     }

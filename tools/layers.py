@@ -44,7 +44,7 @@ PUBLIC = {
     'backup/uploader': {'agent.h', 'status.h'},
     'bolt': {'bolt.h', 'shrink.h', 'whole_file.h'},
     'integrity': {'db_resync.h', 'divergence_check.h', 'hash_check_runner.h', 'page_repair.h'},
-    'startup': {'identity.h', 'inspect.h', 'startup.h'},
+    'startup': {'identity.h', 'inspect.h', 'manual_restore.h', 'startup.h'},
 }
 PART = re.compile(r'^    struct \w+ (\w+); +/\* (\w+\.c) \*/$', re.M)
 INCLUDE = re.compile(r'^\s*#\s*include\s+"([a-z0-9_/]+)/([^/"]+)"')

@@ -378,7 +378,7 @@ MUTANTS = [
     ('identity-any-backup', 'a machine restores a backup that shares no member with its list', 'T2',
      [('src/member/startup/stage.c', 'given) == INITIAL_OVERLAP_NONE) {', 'given) > INITIAL_OVERLAP_ALL) {')]),
     ('identity-any-peer', 'a running peer counts although its cluster lacks the listed name', 'T2',
-     [('src/member/startup/poll_peers.c', 'if (!peer->owner->facts.has_join_list ||', 'if (ms.count > 0 ||')]),
+     [('src/member/startup/poll_peers.c', 'if (!st->facts.has_join_list ||', 'if (ms.count > 0 ||')]),
     ('identity-any-disk', "a machine starts with another member's disk", 'T3',
      [('src/member/startup/decide.c', 'return STARTUP_ROW_OTHER_MEMBERS_DISK;', 'break;')]),
     ('identity-joins-source', 'a machine joins the cluster that --restore-from backs up', 'T2',
@@ -387,6 +387,18 @@ MUTANTS = [
      [('src/member/startup/poll_peers.c', '? BARRIER_ROLE_LISTED : BARRIER_ROLE_OTHER', '? BARRIER_ROLE_OTHER : BARRIER_ROLE_LISTED')]),
     ('identity-old-plan', 'a staged restore is resumed under --restore=refuse', 'T2',
      [('src/member/startup/decide.c', 'if (f->is_plan_current) {', 'if (f->is_plan_current || f->mode == STARTUP_MODE_REFUSE) {')]),
+    ('manual-restore-no-fence', 'the coordinator commits beside a running member', 'T1 --restores',
+     [('src/member/startup/coordinate.c', 'if (!is_excluded(m, p)) {', 'if (p->state != BARRIER_PEER_RUNNING) {'),
+      ('src/member/startup/coordinate.c', 'f->is_excluded_serving = true;', 'f->are_all_marked &= p != m->st->peers;')]),
+    ('manual-restore-own-cancel', 'a marked machine returns to the old cluster without a cancel', 'T1 --restores',
+     [('src/member/startup/marked.c', 'same->phase == RESTORE_CANCELED', 'same->phase != RESTORE_UNDECIDED')]),
+    ('manual-restore-low-revision', 'the first revision ignores the old cluster', 'T4 --restores',
+     [('src/member/startup/coordinate.c', 'higher(machines_revision(st), (uint64_t)m->point.revision)', '(uint64_t)m->point.revision'),
+      ('src/member/startup/coordinate.c', 'may_have_served ? e->start_revision : 0', 'may_have_served'),
+      ('src/member/startup/coordinate.c', '(uint64_t)st->min_start_revision', '0'),
+      ('src/member/startup/coordinate.c', 'if (st->fetch.store == NULL ||', 'if (m->facts.is_staged ||')]),
+    ('manual-restore-drops-wal', 'data is set aside without the WAL of --wal-dir', 'T5 --restores',
+     [('src/member/startup/identity.c', 'err = restore_wal_copy(disk, dirs->wal_dir, to, names.items[i]);', '')]),
     ('standby-skips-a-revision', 'the standby resumes one revision late, and stores the next one under a wrong number', 'S1',
      [('src/programs/standby/follow.c', '.overlap_rev = f->start_rev,', '.overlap_rev = f->start_rev + 1,'),
       ('src/programs/standby/follow.c', 'source_watch(s, f->start_rev,', 'source_watch(s, f->start_rev + 1,'),
@@ -466,14 +478,14 @@ PROGRAMS = {'J': 'self_replace', 'S': 'standby', 'T': 'two_clusters'}
 
 
 def program_of(scenario):
-    return PROGRAMS[scenario[0]] if re.fullmatch(r'[JST]\d', scenario) else 'simulator'
+    return PROGRAMS[scenario[0]] if re.fullmatch(r'[JST]\d( --restores)?', scenario) else 'simulator'
 
 
 def find_failing_run(tree, scenario, seeds, jobs):
     """Returns (run number, arguments, violation) of the first run that fails, or None."""
     exe = str(tree / 'build' / 'sim' / program_of(scenario))
     if program_of(scenario) != 'simulator':
-        expected, plans = f'{scenario}:', [['--seed', str(s)] for s in range(1, 1 + seeds)]
+        expected, plans = f'{scenario[:2]}:', [['--seed', str(s), *scenario.split()[1:]] for s in range(1, 1 + seeds)]
     else:
         expected, plans = '', [['--scenario', scenario, '--seed', str(s)] for s in range(1, 1 + seeds // 2)]
         plans += [['--seed', str(s)] for s in range(1, 1 + seeds - seeds // 2)]

@@ -107,7 +107,7 @@ static int member_dump(struct env_disk *disk, struct buf *out)
 static int check(void *arg, struct env_disk *disk, struct buf *out)
 {
     const struct ctx *c = arg;
-    const struct restore_staging staging = {disk, NULL, "d", "", false};
+    const struct restore_staging staging = {disk, NULL, "d", "", false, NULL};
     struct buf found = BUF_INIT;
     bool has_switched;
     int err = standby_switch_finish(&staging, &has_switched, out);

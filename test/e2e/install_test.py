@@ -2,31 +2,13 @@
 """Tests `cairnctl install` on simulated machines with real systemd, starting with the seven commands of the cluster setup."""
 import json
 
-from cairn_test import ROOT, until
-from machines import ADMIN
-from operations import BUILT_IN, CLUSTER, INSTALL, Run, covers
+from cairn_test import until
+from installed import DATA, Installed
+from operations import CLUSTER, covers
 
-# The machines have no ssh. They share /srv, where each gets a home directory.
-SCP = r'''cat > /usr/local/bin/scp <<'EOF'
-#!/bin/bash
-target=${3#root@10.0.0.}
-mkdir -p /srv/m${target%:*} && cp -r "$2" /srv/m${target%:*}/${target#*:}
-EOF
-chmod +x /usr/local/bin/scp; mkdir /srv/backups'''
 JOIN = '--join=m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3'
 FILES = 'find /etc/cairn /etc/default /etc/systemd/system /srv/backups -type f -exec md5sum {} + -o -print'
-DATA = '/var/lib/cairn/default'
 DROP_INS = '/etc/systemd/system/cairn.service.d'
-
-
-def machines(t, names=('m1', 'm2', 'm3')):
-    """Returns machines with Cairn installed, and without openssl."""
-    r = Run(t, BUILT_IN, names=names, has_systemd=True)
-    r.run(r.blocks(INSTALL, 1)[0], on=[ADMIN, *names], cwd=str(ROOT))
-    for name in (ADMIN, *names):
-        r.at(name, 'rm /usr/bin/openssl; rm -r /etc/cairn')  # the packages do not create this directory
-    r.admin(SCP)
-    return r
 
 
 def member_ids(r):
@@ -36,25 +18,15 @@ def member_ids(r):
     return {m['ID'] for m in members if m.get('clientURLs') and not m.get('isLearner')}
 
 
-def lose_all(r):
-    for name in r.members:
-        r.site[name].kill()
-    for name in r.members:
-        r.at(name, f'rm -r {DATA}')
-
-
 @covers(*((CLUSTER, heading) for heading in ('Create the certificates', 'Install the members', 'Configure the client', 'Verify')))
 def test_seven_commands(t):
-    r = machines(t)
+    r = Installed(t)
     init, = r.blocks(CLUSTER, 1, 'Create the certificates')
     copy, install, bootstrap = r.blocks(CLUSTER, 3, 'Install the members')
-    steps = [(ADMIN, init), (ADMIN, copy), ('m1', install), ('m2', install), ('m3', bootstrap)]
-    assert sum(len(block.text.replace('\\\n', '').splitlines()) for _, block in steps) == 7
-    for name, block in steps:
-        out = r.run(block._replace(mark=name), cwd='/srv' if name == ADMIN else f'/srv/{name}')
-        print(f'{name}# {block.text}\n{out}')
+    assert sum(len(block.text.replace('\\\n', '').splitlines()) for block in (init, copy, install, install, bootstrap)) == 7
+    out = r.start_all()
     assert 'is running, with the members' in out and 'It is empty' in out and 'change log    ok' in out, out
-    r.run_all([*r.blocks(CLUSTER, 1, 'Configure the client'), *r.blocks(CLUSTER, 1, 'Verify')])
+    r.run_all(r.blocks(CLUSTER, 1, 'Verify'))
     r.admin('cairnctl put /registry/one 1; cairnctl backup wait')
 
     pid = r.at('m3', 'systemctl show -P MainPID cairn')
@@ -69,7 +41,7 @@ def test_seven_commands(t):
 
     # The first user's procedure, while the empty machines wait.
     r.admin('etcdctl snapshot save snapshot.db')
-    lose_all(r)
+    r.lose(*r.members)
     for name in r.members:
         r.at(name, 'systemctl start --no-block cairn')
     for name in r.members:
@@ -85,7 +57,7 @@ def test_seven_commands(t):
 
 
 def test_restore_on_new_machines(t):
-    r = machines(t)
+    r = Installed(t)
     r.prepare_admin()
     command = f'cairnctl install {JOIN} --pki=pki/member --backup-to=file:///srv/backups/prod --restore=latest --bootstrap'
 
@@ -97,13 +69,13 @@ def test_restore_on_new_machines(t):
 
     install_all()
     r.admin('cairnctl put /registry/one 1; cairnctl backup wait')
-    lose_all(r)
+    r.lose(*r.members)
     install_all()
     assert r.admin('cairnctl get /registry/one --print-value-only')[0] == '1\n'
 
 
 def test_bad_input_changes_nothing(t):
-    r = machines(t, names=('m1',))
+    r = Installed(t, names=('m1',))
     r.admin('cairnctl pki init; cairnctl pki init --dir=other; mkdir empty')
 
     def refused(flags, text):
@@ -158,7 +130,7 @@ def test_bad_input_changes_nothing(t):
 
 
 def test_rerun_uses_edited_settings_and_checks_the_members(t):
-    r = machines(t, names=('m1',))
+    r = Installed(t, names=('m1',))
     r.admin('cairnctl pki init')
     r.at('m1', 'install -d -o cairn -g cairn /srv/data /srv/backups/old /srv/backups/new; touch /srv/backups/old/file; '
                'mkdir -p /etc/default; echo ETCD_DATA_DIR=/srv/data > /etc/default/cairn; '

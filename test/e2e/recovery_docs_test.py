@@ -8,6 +8,7 @@ import re
 import time
 
 from cairn_test import ROOT, until
+from installed import RESTORE, Installed
 from operations import DOCS, HANG_S, MEMBERS, Run, both_setups, covers
 
 CLONE = 'how-to/clone-cluster.md'
@@ -96,14 +97,6 @@ def enable_backup(r):
     r.run(settings)
     restart_one_by_one(r, restart)
     assert f'revision {revision(r)}\n' in r.run(verify)
-
-
-def quiet_time(r):
-    """Returns a time at which the cluster has its current contents, given that a restore may be 2 s early."""
-    time.sleep(3)
-    now = r.admin(f'date -u +{TIME_FORMAT}')[0].strip()
-    time.sleep(2)
-    return now
 
 
 @both_setups
@@ -307,7 +300,7 @@ def test_bad_writes(t, setup):
     # The cluster is younger than ten minutes, so that target must be rejected before anything is stopped.
     assert r.admin(f'{choose.text}\n{rehearse.text}', ok=False)[2] != 0
 
-    before, target = contents(r), quiet_time(r)
+    before, target = contents(r), r.quiet_time()
     bad_writes = f'cairnctl put {SETTINGS_KEY} bad; cairnctl del /registry/pods/ --prefix; cairnctl put /registry/new 1'
     r.admin(bad_writes + '; cairnctl backup wait')
     inspect_recovery_point(r, target)
@@ -317,7 +310,7 @@ def test_bad_writes(t, setup):
     assert '/registry/' not in r.run(with_target(preview, target))
 
     r.admin(bad_writes)
-    old_revision, later = revision(r), quiet_time(r)
+    old_revision, later = revision(r), r.quiet_time()
     r.run(with_target(rehearse, target))
     r.run(move_aside)
     r.run(with_target(restore, target), on=r.members)
@@ -375,6 +368,22 @@ def test_everything_is_lost(t, setup):
     r.run(request)
     assert '/registry/pods/prod/1' in r.run(verify)
     assert_restored(r, before, old_revision)
+
+
+@covers(RESTORE)
+def test_restore(t):
+    r = Installed(t)
+    r.start_all()
+    snapshot, point, disk, latest, verify = r.blocks(RESTORE, 5)
+    r.admin('cairnctl put /registry/one 1')
+    before, target = contents(r), r.quiet_time()
+    r.admin('cairnctl snapshot save snapshot.db; cairnctl put /registry/two 2; cairnctl backup wait')
+    for block, lost in ((point._replace(text=point.text.replace('-10m', target)), ()), (snapshot, ()), (disk, MEMBERS[1:]), (latest, MEMBERS)):
+        old_revision = revision(r)
+        r.lose(*lost, restarts=True)
+        assert ', 1 keys.' in r.restore(block, () if lost else MEMBERS[1:])
+        r.run(verify)
+        assert_restored(r, before, old_revision)
 
 
 def test_every_backup_problem_is_documented(t):

@@ -1,17 +1,31 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Fuzzes the parser of the status that a restoring member serves to the others. A parsed status
- * must round-trip.
+ * Fuzzes the parser of the status that a restoring member serves to the others, and that of the
+ * restore markers. Both must round-trip.
  */
 #include "startup/barrier.h"
+#include "backup/restore/marker.h"
 #include "base/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void markers_check(struct slice input)
+{
+    struct restore_markers list, again;
+    struct buf text = BUF_INIT;
+    if (restore_markers_decode(input, &list) == 0) {
+        restore_markers_encode(&list, &text);
+        ensure(restore_markers_decode(buf_slice(&text), &again) == 0);
+        ensure(memcmp(&list, &again, sizeof(list)) == 0);
+    }
+    buf_deinit(&text);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct restore_barrier_status status;
     struct restore_barrier_status again;
+    markers_check(slice_make(data, size));
     if (restore_barrier_status_decode(slice_make(data, size), &status) != 0) {
         return 0;
     }

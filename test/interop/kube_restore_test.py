@@ -5,13 +5,16 @@ All members lose their data and are restored from a backup. Every informer cache
 no controller is restarted and one apiserver keeps running throughout.
 """
 import time
+import types
 
 import cluster
+import reference
 from backups import fast_cluster, wait_for_revision
-from cairn_test import HANG_S
+from cairn_test import HANG_S, until
 from cluster import Cluster
 from control_plane import ApiServer, Informers, apiserver_program
-from kube_objects import OBJECTS, Writer, assert_caches_match_store
+from installed import Installed
+from kube_objects import OBJECTS, Writer, assert_caches_match_store, stored
 
 
 def run_scenario(t, c, save, restore_cluster):
@@ -65,3 +68,48 @@ def test_informers_recover_after_snapshot_restore(t):
                    '--initial-advertise-peer-urls', m.peer_url, '--bump-revision', '1000000000', '--mark-compacted'])
         c.start()
     run_scenario(t, c, lambda: c.ctl('snapshot', 'save', 'snap.db', members=c.members[:1]), restore_cluster)
+
+
+def etcd_snapshot(t, r):
+    """Has etcd load snapshot.db and save it as etcd.db."""
+    etcd = t.reference('3.7')
+    server = t.server(binary=etcd['etcd'])
+    t.run([etcd['etcdutl'], 'snapshot', 'restore', r.site.shared / 'snapshot.db', '--data-dir', server.data_dir])
+    t.run([etcd['etcdctl'], '--endpoints', server.start().url, 'snapshot', 'save', r.site.shared / 'etcd.db'])
+    server.stop()
+
+
+def test_informers_recover_after_each_cairnctl_restore(t):
+    apiserver_program(t)  # first, because the machines' network allows no download
+    reference.kube_client(t.build)
+    t.reference('3.7')
+    r = Installed(t)
+    r.start_all()
+    pki = r.site.shared / 'pki'
+    with r.network():
+        api = ApiServer(t, [types.SimpleNamespace(url=f'https://10.0.0.{i}:2379') for i in (1, 2, 3)],
+                        ['--advertise-address=10.0.0.100', f'--etcd-cafile={pki}/member/ca.crt', f'--etcd-certfile={pki}/admin.pem',
+                         f'--etcd-keyfile={pki}/admin.pem'])
+        informers = [Informers(api)]
+
+        def write(first):
+            writer = Writer(api, first * OBJECTS)
+            writer.wait_for_writes(4 * OBJECTS)
+            writer.end()
+            r.assert_equal()
+            r.admin('cairnctl backup wait')
+            return stored(r, 'pods')
+
+        saved = write(0)
+        r.admin('cairnctl snapshot save snapshot.db')
+        etcd_snapshot(t, r)
+        at_time, target = write(1), r.quiet_time()
+        for n, (source, lost, expected) in enumerate((
+                ('snapshot.db', (), saved), (f'--to {target}', (), at_time), ('etcd.db', (), saved),
+                ('--from-disk', ('m2', 'm3'), None), ('--to latest', r.members, None))):
+            newest, revision = write(2 + n), r.revision()
+            r.lose(*lost, restarts=len(lost) == 3)
+            r.restore(f'cairnctl restore {source}', () if len(lost) == 3 else ('m2', 'm3'))
+            assert stored(r, 'pods') == (expected or newest) and r.revision() > revision + 10 ** 9
+            assert_caches_match_store(r, informers)
+            until('the backup is green', lambda: r.admin('cairnctl backup status', ok=False)[2] == 0)

@@ -88,6 +88,12 @@ def covers(*parts):
     return decorate
 
 
+def note_executed(block):
+    """Counts the block for covers(), and returns it."""
+    _executed.add((block.page, block.number))
+    return block
+
+
 def not_run(page, heading, reason, count=1):
     """Declares that a section has `count` untitled `sh` blocks, which no test can run for `reason`."""
     assert reason
@@ -182,7 +188,7 @@ class Run:
 
         With `on`, it adapts m1's block to these members and runs it on all of them concurrently.
         """
-        _executed.add((block.page, block.number))
+        note_executed(block)
         if block.setup not in (None, self.setup):
             return None
         print(f'   {block.page} {block.number + 1} ({block.mark}{" as " + ",".join(on) if on else ""})', flush=True)
@@ -230,6 +236,13 @@ class Run:
     def settle():
         """Waits, because a membership change requires that members have been connected for 5 s."""
         time.sleep(6)
+
+    def quiet_time(self):
+        """Returns a time at which the cluster has its current contents, given that a restore may be 2 s early."""
+        time.sleep(3)
+        now = self.admin('date -u +%Y-%m-%dT%H:%M:%SZ')[0].strip()
+        time.sleep(2)
+        return now
 
     def wait_healthy(self):
         """Waits until all members pass `endpoint health`."""

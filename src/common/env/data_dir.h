@@ -13,12 +13,15 @@
 
 /* The directory `member` of a removed member is renamed to this prefix and a number. */
 #define DATA_DIR_REMOVED_PREFIX "member.removed-"
+/* All entries of `cairnctl restore` in the data directory begin with this. */
+#define DATA_DIR_RESTORE_PREFIX "restore."
 
 enum data_dir_entry {
     DATA_DIR_MEMBER,           /* member: contains all other entries */
     DATA_DIR_SNAP,             /* member/snap: Raft snapshots and the database */
     DATA_DIR_DB,               /* member/snap/db: the database */
     DATA_DIR_DEFAULT_WAL,      /* member/wal: the WAL, unless --wal-dir is set; see data_dir_wal */
+    DATA_DIR_SEPARATE_WAL,     /* member/separate-wal: --wal-dir of data that is set aside */
     DATA_DIR_ORIGIN,           /* member/origin: the backup that the member was restored from */
     DATA_DIR_QUOTA,            /* member/cairn/quota: the quota that was set at run time */
     DATA_DIR_RESYNC_MARKER,    /* member/cairn/repair-wanted: the database must be replaced */

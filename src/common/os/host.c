@@ -238,6 +238,11 @@ int os_getenv_each(int (*fn)(void *arg, const char *name, const char *value), vo
     return rc;
 }
 
+void os_setenv(const char *name, const char *value)
+{
+    (void)setenv(name, value, 1);
+}
+
 void os_unsetenv(const char *name)
 {
     (void)unsetenv(name);

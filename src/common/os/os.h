@@ -197,6 +197,11 @@ const char *os_getenv(const char *name);
 /* Calls `fn` for each environment variable, in order. A nonzero result stops the iteration and is
  * returned. */
 int os_getenv_each(int (*fn)(void *arg, const char *name, const char *value), void *arg);
+/* Sets an environment variable. Call it before starting threads. */
+void os_setenv(const char *name, const char *value);
+/* In a process of root, makes the owner of `path` the effective user, with that user's groups and
+ * HOME. NULL returns to root. Does nothing for other users. */
+MUST_USE int os_act_as_owner(const char *path);
 /* Removes an environment variable. */
 void os_unsetenv(const char *name);
 /* Sends `state`, such as "READY=1", to systemd's NOTIFY_SOCKET. Returns ERR_NOT_FOUND if that

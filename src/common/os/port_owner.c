@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Finds the process that listens on a port, and the current user's name, for error messages.
+ * Finds the process that listens on a port, for error messages.
  */
 #include <dirent.h>
 #include <fcntl.h>
@@ -86,25 +86,5 @@ void os_port_owner(unsigned port, struct buf *out)
     }
     if (!is_found) { /* /proc hides the descriptors of other users' processes */
         buf_append_cstr(out, "another process");
-    }
-}
-
-void os_user_name(struct buf *out)
-{
-    char line[512];
-    size_t before = out->len;
-    FILE *f = fopen("/etc/passwd", "re");
-    while (f != NULL && out->len == before && fgets(line, sizeof(line), f) != NULL) {
-        const char *colon = strchr(line, ':');
-        const char *uid = colon == NULL ? NULL : strchr(colon + 1, ':');
-        if (uid != NULL && strtoul(uid + 1, NULL, 10) == geteuid()) {
-            buf_append(out, line, (size_t)(colon - line));
-        }
-    }
-    if (f != NULL) {
-        (void)fclose(f);
-    }
-    if (out->len == before) {
-        buf_printf(out, "%u", (unsigned)geteuid());
     }
 }

@@ -202,7 +202,7 @@ static void decide(struct autopilot *a)
 static bool is_caller(const struct autopilot_admission *d, const struct net_response *response)
 {
     struct restore_barrier_status status;
-    return response->status == 200 && restore_barrier_status_decode(response->body, &status) == 0 &&
+    return restore_barrier_status_decode(response->body, &status) == 0 &&
            slice_equal_cstr(status.name, d->in.name) && status.request_nonce == d->in.nonce;
 }
 
@@ -227,7 +227,7 @@ static void on_probed(void *arg, const struct net_response *response)
     }
 }
 
-/* Only a machine without data serves /cairn/restore, and only the caller knows the nonce. */
+/* Only a machine without data publishes a nonce, and only the caller knows this one. */
 static void probe(struct autopilot *a)
 {
     struct autopilot_admission *d = &a->admission;

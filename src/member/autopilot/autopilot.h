@@ -40,6 +40,8 @@ struct autopilot_options {
     void (*on_change)(void *arg, const struct autopilot_change *change);
     /* Another member reports that this learner was removed. It may call autopilot_stop. */
     void (*on_removed)(void *arg);
+    /* This member is one of `voters` voters. Repeated until it returns true. May be NULL. */
+    bool (*on_voter)(void *arg, size_t voters);
     void *arg;
 };
 

@@ -135,6 +135,10 @@ static void on_pause_end(struct env_timer *t)
     const struct member *self = self_of(a);
     if (self != NULL && !self->is_learner) {
         problem_clear(p);
+        if (a->options.on_voter != NULL &&
+            !a->options.on_voter(a->options.arg, membership_voter_count(core_members(a->core)))) {
+            pause_start(a);
+        }
         return;
     }
     p->read_start_ms = env_mono_ms(a->env);

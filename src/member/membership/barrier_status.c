@@ -14,6 +14,18 @@ static void line_add(struct buf *out, const char *key, struct slice value)
     buf_append_byte(out, '\n');
 }
 
+void restore_barrier_members_append(const struct membership *members, struct buf *voters,
+                                    struct buf *learners)
+{
+    for (size_t i = 0; i < members->count; i++) {
+        const struct member *m = &members->members[i];
+        struct buf *out = m->is_learner ? learners : voters;
+        if (member_is_started(m) && m->peer_urls.count > 0) {
+            buf_printf(out, "%s%s=%s", out->len > 0 ? "," : "", m->name, m->peer_urls.items[0]);
+        }
+    }
+}
+
 void restore_barrier_status_encode(const struct restore_barrier_status *p, struct buf *out)
 {
     line_add(out, "name", p->name);
@@ -34,6 +46,17 @@ void restore_barrier_status_encode(const struct restore_barrier_status *p, struc
         line_add(out, "token", p->token);
         line_add(out, "problem", p->problem);
     }
+    if (p->markers.len > 0 || p->has_data) {
+        const struct restore_position *at = &p->position;
+        line_add(out, "markers", p->markers);
+        line_add(out, "voters", p->voters);
+        line_add(out, "learners", p->learners);
+        buf_printf(out,
+                   "marked %d\ndata %d\ndata-cluster %" PRIu64 "\ndata-revision %" PRIu64
+                   "\nunapplied %" PRIu64 "\nterm %" PRIu64 "\nindex %" PRIu64 "\n",
+                   p->is_marked, p->has_data, at->cluster_id, at->revision, at->unapplied, at->term,
+                   at->index);
+    }
 }
 
 static int field_decode(struct restore_barrier_status *p, struct slice key, struct slice value)
@@ -41,11 +64,9 @@ static int field_decode(struct restore_barrier_status *p, struct slice key, stru
     const struct {
         const char *key;
         struct slice *text;
-    } texts[] = {{"name", &p->name},
-                 {"asked", &p->settings},
-                 {"members", &p->plan.members},
-                 {"token", &p->token},
-                 {"problem", &p->problem}};
+    } texts[] = {{"name", &p->name},     {"asked", &p->settings},   {"members", &p->plan.members},
+                 {"token", &p->token},   {"problem", &p->problem},  {"markers", &p->markers},
+                 {"voters", &p->voters}, {"learners", &p->learners}};
     uint64_t timeline = p->timeline;
     uint64_t revision = (uint64_t)p->plan.revision;
     uint64_t time = (uint64_t)p->plan.time_s;
@@ -62,7 +83,14 @@ static int field_decode(struct restore_barrier_status *p, struct slice key, stru
                    {"attempt", &p->attempt, 64},
                    {"state", &p->plan.state_hash, 64},
                    {"request", &p->request_nonce, 64},
-                   {"nonce", &p->nonce, 64}};
+                   {"nonce", &p->nonce, 64},
+                   {"data-cluster", &p->position.cluster_id, 64},
+                   {"data-revision", &p->position.revision, 62},
+                   {"unapplied", &p->position.unapplied, 53},
+                   {"term", &p->position.term, 64},
+                   {"index", &p->position.index, 64}};
+    p->is_marked |= slice_equal_cstr(key, "marked") && slice_equal_cstr(value, "1");
+    p->has_data |= slice_equal_cstr(key, "data") && slice_equal_cstr(value, "1");
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
         if (slice_equal_cstr(key, texts[i].key)) {
             *texts[i].text = value;

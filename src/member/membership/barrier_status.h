@@ -3,16 +3,19 @@
  * The status that a machine without data publishes on its peer port. Other empty machines read it
  * to agree on a restored cluster, and the leader reads it before it admits the machine.
  *
+ * The HTTP status 200 means "I am empty". A running member and a machine with a restore marker
+ * respond with BARRIER_STATUS_NOT_EMPTY, which version 0.3.0 does not mistake for that.
+ *
  * Thread: any. See test/unit/startup/barrier_test.c, test/fuzz/restore_barrier_fuzz.c.
  */
 #ifndef MEMBERSHIP_BARRIER_STATUS_H
 #define MEMBERSHIP_BARRIER_STATUS_H
 
-#include "base/buf.h"
+#include "membership/member.h"
 
 #define BARRIER_STATUS_PATH "/cairn/restore"
 
-enum { BARRIER_STATUS_BYTES_MAX = 64 << 10 };
+enum { BARRIER_STATUS_BYTES_MAX = 64 << 10, BARRIER_STATUS_NOT_EMPTY = 409 };
 
 /* The cluster that a machine has staged and waits for. */
 struct restore_barrier_plan {
@@ -23,6 +26,14 @@ struct restore_barrier_plan {
     /* restore_state_hash, or 0.  If set, it is compared instead of time_s, which keeps advancing
      * while the source of a clone is idle. */
     uint64_t state_hash;
+};
+
+/* How far the data of a machine reaches. cluster_id is 0 if it has none, or cannot read all of it. */
+struct restore_position {
+    uint64_t cluster_id;
+    uint64_t revision;    /* of its database */
+    uint64_t unapplied;   /* log entries after that revision */
+    uint64_t term, index; /* of its last log entry; 0 while it runs */
 };
 
 /* The body of /cairn/restore. The same text is the plan file, which survives a restart. */
@@ -41,7 +52,17 @@ struct restore_barrier_status {
     uint64_t nonce;       /* of the waiting process; 0 without --join, and for a staged restore */
     struct slice token;   /* of the staged new cluster; empty: none */
     struct slice problem; /* why the machine must not be part of a new cluster; empty: it may */
+    struct slice markers; /* backup/restore/marker.h */
+    /* With BARRIER_STATUS_NOT_EMPTY. plan.members is the machine's list. */
+    bool is_marked; /* a marker keeps its member from running */
+    bool has_data;
+    struct restore_position position;
+    struct slice voters, learners; /* from restore_barrier_members_append */
 };
+
+/* Appends the members that have a name, each as NAME=URL, separated by commas. */
+void restore_barrier_members_append(const struct membership *members, struct buf *voters,
+                                    struct buf *learners);
 
 /* Appends the status as lines of the form "key value". */
 void restore_barrier_status_encode(const struct restore_barrier_status *p, struct buf *out);

@@ -50,6 +50,13 @@ static void collect_join(const struct node *n, struct condition_set *set)
         condition_raise(set, CONDITION_PEER_URL_MISMATCH, "the cluster has %s, and --join has %s",
                         self->peer_urls.items[0], listed);
     }
+    uint64_t other = peer_other_cluster(n->parts.transport);
+    if (n->config.has_join_list && other != 0) {
+        condition_raise(set, CONDITION_TWO_CLUSTERS,
+                        "%s is in cluster %" PRIx64 " at revision %" PRId64
+                        ", and the other one is %" PRIx64,
+                        n->config.driver.name, core_cluster_id(core), core_rev(core), other);
+    }
     if (n->autopilot != NULL && autopilot_promotion_problem(n->autopilot) != NULL) {
         condition_raise(set, CONDITION_PROMOTION_REFUSED, "%s",
                         autopilot_promotion_problem(n->autopilot));

@@ -293,6 +293,26 @@ static void make_checker(struct node *n)
     n->checker = hash_check_runner_create(&o);
 }
 
+/* Ends the marker of the restore that has brought this member into its cluster. */
+static bool on_voter(void *arg, size_t voters)
+{
+    const struct node *n = arg;
+    const struct restore_staging dirs = {.disk = n->config.env->disk,
+                                         .data_dir = n->config.driver.data_dir};
+    const struct restore_marker marker = restore_markers_current(&n->config.markers);
+    if (marker.cluster_id == 0 || voters < marker.voters) {
+        return marker.cluster_id == 0;
+    }
+    struct buf cause = BUF_INIT;
+    int err = restore_markers_end(&dirs, marker.cluster_id, &cause);
+    if (err != 0 && err != ERR_LOCKED) {
+        log_warn("cannot remove the marker of a completed restore; the next start tries again",
+                 LOG_STR("error", buf_cstr(&cause)));
+    }
+    buf_deinit(&cause);
+    return err != ERR_LOCKED;
+}
+
 static void on_join_change(void *arg, const struct autopilot_change *change)
 {
     const struct node *n = arg;
@@ -311,6 +331,7 @@ static void make_autopilot(struct node *n)
         .request_timeout_ms = n->config.service.request_timeout_ms,
         .on_change = on_join_change,
         .on_removed = node_on_removed,
+        .on_voter = on_voter,
         .arg = n,
     };
     ensure(!n->config.has_join_list || n->config.driver.is_existing_cluster);

@@ -32,6 +32,7 @@
 
 #include "auth/token.h"
 #include "backup/repository/types.h"
+#include "backup/restore/marker.h"
 #include "driver/driver.h"
 #include "httpapi/httpapi.h"
 #include "base/strv.h"
@@ -124,6 +125,7 @@ struct node_config {
     bool repairs_without_quorum;  /* waives R4 of integrity/corrupt_db_replace.h */
     bool
         has_join_list; /* --join; driver.initial_cluster is its list, and driver.is_existing_cluster is set */
+    struct restore_markers markers; /* as the startup has read them */
     bool has_json_gateway;
     bool has_pprof;
     enum httpapi_console_mode console;

@@ -3,6 +3,7 @@
  * The HTTP endpoints of the peer port. Each handler passes its request to the service, the backup
  * or an integrity check, and converts the result into a response.
  */
+#include "membership/barrier_status.h"
 #include "node/internal.h"
 
 struct lease_request {
@@ -188,6 +189,27 @@ static void handle_join(void *arg, struct slice body, struct peer_request *r)
     }
 }
 
+static void handle_restore_status(void *arg, struct buf *out)
+{
+    const struct node *n = arg;
+    const struct core *core = driver_core(n->parts.driver);
+    struct buf markers = BUF_INIT, voters = BUF_INIT, learners = BUF_INIT;
+    restore_markers_encode(&n->config.markers, &markers);
+    restore_barrier_members_append(core_members(core), &voters, &learners);
+    const struct restore_barrier_status status = {
+        .name = slice_cstr(n->config.driver.name),
+        .plan.members = slice_cstr(n->config.has_join_list ? n->config.driver.initial_cluster : ""),
+        .markers = buf_slice(&markers),
+        .has_data = true,
+        .position = {.cluster_id = core_cluster_id(core), .revision = (uint64_t)core_rev(core)},
+        .voters = buf_slice(&voters),
+        .learners = buf_slice(&learners)};
+    restore_barrier_status_encode(&status, out);
+    buf_deinit(&markers);
+    buf_deinit(&voters);
+    buf_deinit(&learners);
+}
+
 const struct peer_endpoints node_peer_handlers = {
     .members = handle_members,
     .version = handle_version,
@@ -201,4 +223,5 @@ const struct peer_endpoints node_peer_handlers = {
     .digest = handle_digest,
     .database = handle_database,
     .join = handle_join,
+    .restore_status = handle_restore_status,
 };

@@ -9,6 +9,7 @@
 #include "base/gocompat.h"
 #include "base/json.h"
 #include "base/wire_scan.h"
+#include "membership/barrier_status.h"
 #include "membership/peer_body.h"
 #include "peer/internal.h"
 #include "wire/kv.h"
@@ -26,6 +27,7 @@ enum endpoint_kind {
     ENDPOINT_DIGEST,
     ENDPOINT_DATABASE,
     ENDPOINT_JOIN,
+    ENDPOINT_RESTORE_STATUS,
 };
 
 struct endpoint {
@@ -49,6 +51,7 @@ static const struct endpoint ENDPOINTS[] = {
     {ENDPOINT_DIGEST, SLICE_LIT(PEER_DIGEST_PATH), "GET", true, false},
     {ENDPOINT_DATABASE, SLICE_LIT("/cairn/database"), "POST", true, false},
     {ENDPOINT_JOIN, SLICE_LIT(PEER_JOIN_PATH), "POST", true, false},
+    {ENDPOINT_RESTORE_STATUS, SLICE_LIT(BARRIER_STATUS_PATH), "GET", true, false},
 };
 
 struct peer_request {
@@ -364,6 +367,10 @@ static void dispatch(struct peer_transport *t, struct peer_request *r)
         t->endpoints->version(t->arg, &out);
         respond(r, 200, "application/json", false, buf_slice(&out));
         break;
+    case ENDPOINT_RESTORE_STATUS:
+        t->endpoints->restore_status(t->arg, &out);
+        respond(r, BARRIER_STATUS_NOT_EMPTY, "text/plain; charset=utf-8", false, buf_slice(&out));
+        break;
     case ENDPOINT_PROMOTE: promote(t, r); break;
     case ENDPOINT_HASH_KV: hash_kv(t, r); break;
     case ENDPOINT_LEASE_RENEW: lease_renew(t, r); break;
@@ -404,6 +411,7 @@ static bool is_served(const struct peer_endpoints *p, enum endpoint_kind kind)
     case ENDPOINT_DIGEST: return p->digest != NULL;
     case ENDPOINT_DATABASE: return p->database != NULL;
     case ENDPOINT_JOIN: return p->join != NULL;
+    case ENDPOINT_RESTORE_STATUS: return p->restore_status != NULL;
     }
     return false;
 }
@@ -457,7 +465,8 @@ void peer_endpoint_request(void *arg, struct net_http_req *req)
         return;
     }
     struct slice cluster = net_http_header(req, "X-Etcd-Cluster-Id");
-    bool needs_cluster = is_extension || endpoint->kind == ENDPOINT_DIGEST ||
+    bool needs_cluster = (is_extension && endpoint->kind != ENDPOINT_RESTORE_STATUS) ||
+                         endpoint->kind == ENDPOINT_DIGEST ||
                          (endpoint->kind == ENDPOINT_HASH_KV && cluster.len > 0);
     if (needs_cluster && !slice_equal_cstr(cluster, t->cluster_hex)) {
         peer_respond_text(t, req, 412, "cluster ID mismatch", false);

@@ -61,6 +61,8 @@ struct peer_endpoints {
     void (*database)(void *arg, const struct peer_resync_request *resync, struct peer_request *r);
     /* Requests an admission or a promotion (api/join.proto). ERR_UNSUPPORTED yields 404. */
     void (*join)(void *arg, struct slice body, struct peer_request *r);
+    /* Appends the status of membership/barrier_status.h. */
+    void (*restore_status)(void *arg, struct buf *out);
 };
 
 /* Return the caller's address, and the common name of its certificate or "". They may be called only

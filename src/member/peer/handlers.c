@@ -146,6 +146,18 @@ static void log_incompatible(struct peer_transport *t, const struct net_http_req
              last, LOG_STR("remote-addr", net_http_peer(req)));
 }
 
+void peer_other_cluster_record(struct peer_transport *t, struct slice cluster)
+{
+    if (hex_parse(cluster, &t->other_cluster_id) == 0) {
+        t->other_cluster_end_ms = env_mono_ms(t->env) + PEER_OTHER_CLUSTER_MS;
+    }
+}
+
+uint64_t peer_other_cluster(const struct peer_transport *t)
+{
+    return env_mono_ms(t->env) < t->other_cluster_end_ms ? t->other_cluster_id : 0;
+}
+
 bool peer_request_check(struct peer_transport *t, struct net_http_req *req, const char *method)
 {
     if (!slice_equal_cstr(net_http_method(req), method)) {
@@ -167,6 +179,7 @@ bool peer_request_check(struct peer_transport *t, struct net_http_req *req, cons
     }
     struct slice cluster = net_http_header(req, "X-Etcd-Cluster-Id");
     if (!slice_equal_cstr(cluster, t->cluster_hex)) {
+        peer_other_cluster_record(t, cluster);
         log_incompatible(t, req, "request cluster ID mismatch",
                          (struct log_field)LOG_SLICE("remote-peer-cluster-id",
                                                      logged_header(req, "X-Etcd-Cluster-Id")));

@@ -34,6 +34,7 @@ enum {
     PEER_READ_GRACE_MS = 3000, /* added to read_ms before a silent stream is closed */
     PEER_REDIAL_MIN_MS = 100,  /* as in etcd */
     PEER_REDIAL_MAX_MS = 800,
+    PEER_OTHER_CLUSTER_MS = 10000,
     PEER_DIAL_EXTRA_MS = 1000, /* dial timeout = this + election timeout */
     PEER_PROBE_MS = 4000,
     PEER_POST_TIMEOUT_MS = 10000,
@@ -313,6 +314,8 @@ struct peer_transport {
     size_t snaps_in_count;
     int snap_in_err; /* error of the last snapshot that could not be saved, or 0 */
     raft_index snap_in_err_index;
+    uint64_t other_cluster_id; /* see peer_other_cluster */
+    uint64_t other_cluster_end_ms;
     struct list snaps_out;
     size_t snaps_out_count;
     void (*on_idle)(void *arg);
@@ -407,5 +410,8 @@ void peer_endpoint_end(void *arg, struct net_http_req *req);
 void peer_endpoint_gone(void *arg, struct net_http_req *req);
 /* Aborts all endpoint requests. Dispatched ones stay valid until the member responds. */
 void peer_endpoints_stop(struct peer_transport *t);
+
+/* Records contact with a member of the cluster whose ID, in hex, is `cluster`. */
+void peer_other_cluster_record(struct peer_transport *t, struct slice cluster);
 
 #endif

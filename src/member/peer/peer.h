@@ -197,6 +197,9 @@ bool peer_is_receiving(const struct peer_transport *t, uint64_t *out_bytes);
 /* Returns the error with which saving or verifying a received snapshot last failed. Returns 0 if
  * none failed, or if `applied`, the member's applied index, has reached that snapshot since. */
 int peer_snapshot_save_error(const struct peer_transport *t, raft_index applied);
+/* Returns the ID of another cluster whose member has dialed this one, or has responded at a peer's
+ * URL, in the last 10 s. Returns 0 if there is none. */
+uint64_t peer_other_cluster(const struct peer_transport *t);
 /* Returns the peer's URLs, or NULL if `id` is unknown. They are borrowed until the peer is updated
  * or removed. */
 const struct strv *peer_urls(const struct peer_transport *t, uint64_t id);

@@ -95,6 +95,9 @@ static void on_rejected(struct peer_reader *r, const struct h1_head *head)
     } else if (head->status != r->last_status) {
         log_rejection(r, head);
     }
+    if (peer_is_cluster_mismatch(p, head)) {
+        peer_other_cluster_record(p->transport, h1_head_get(head, "X-Etcd-Cluster-Id"));
+    }
     r->last_status = head->status;
     /* A member that is still joining rejects streams but accepts posts, so it stays active. */
     if (p->active_since_ms == 0) {

@@ -41,6 +41,8 @@ static void wait_describe(const struct restore_barrier *r, const struct restore_
                    "recover` first, because it may be newer than the backup. Only if its data is "
                    "permanently lost, set CAIRN_RESTORE_WITHOUT=%s on the others",
                    o->name);
+    } else if (o->state == BARRIER_PEER_MARKED) {
+        buf_append_cstr(error, "takes part in a `cairnctl restore`; complete or cancel that");
     } else if (o->state == BARRIER_PEER_FORBIDDEN) {
         buf_append_cstr(error, "cannot authenticate this machine as a member; with peer TLS, set "
                                "ETCD_PEER_CLIENT_CERT_AUTH=true on all machines, otherwise set "
@@ -98,9 +100,9 @@ enum restore_barrier_decision restore_barrier_evaluate(const struct restore_barr
     }
     for (size_t i = 0; i < r->count; i++) {
         const struct restore_barrier_peer *o = &r->peers[i];
-        if (o->role == BARRIER_ROLE_PLANNED
-                ? !is_agreed(r, o)
-                : o->role == BARRIER_ROLE_LISTED && o->state != BARRIER_PEER_WAITING) {
+        if (o->role == BARRIER_ROLE_PLANNED  ? !is_agreed(r, o)
+            : o->role == BARRIER_ROLE_LISTED ? o->state != BARRIER_PEER_WAITING
+                                             : o->state == BARRIER_PEER_MARKED) {
             wait_describe(r, o, error);
         }
     }

@@ -30,6 +30,7 @@ enum restore_barrier_peer_state {
     BARRIER_PEER_FORBIDDEN, /* is restoring, but does not accept this machine as a member */
     BARRIER_PEER_WAITING,   /* is restoring or has staged its plan, and has not started */
     BARRIER_PEER_RUNNING,   /* is a running member of plan.cluster_id */
+    BARRIER_PEER_MARKED,    /* takes part in a `cairnctl restore` */
 };
 
 /* What a machine must answer before the member may start. */

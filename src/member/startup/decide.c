@@ -1,6 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "startup/decide.h"
 
+static enum startup_row decide_marked(const struct startup_facts *f)
+{
+    if (!f->has_join_list) {
+        return STARTUP_ROW_MARKER_WITHOUT_JOIN;
+    }
+    if (f->marker == STARTUP_MARKED_COMMITTED) {
+        return STARTUP_ROW_INSTALL_RESTORE;
+    }
+    if (f->is_marker_outdated) {
+        return STARTUP_ROW_UPDATE_MARKER;
+    }
+    if (!f->is_observed) {
+        return STARTUP_ROW_OBSERVE;
+    }
+    if (f->peers != STARTUP_PEERS_RUNNING) {
+        return STARTUP_ROW_WAIT_MARKED;
+    }
+    return startup_has_data(f->state) ? STARTUP_ROW_LEAVE_OLD_CLUSTER : STARTUP_ROW_ADMISSION;
+}
+
 static enum startup_row decide_with_data(const struct startup_facts *f)
 {
     if (f->is_data_arriving) {
@@ -128,6 +148,9 @@ static enum startup_row decide_after_abandoned_restore(const struct startup_fact
 
 enum startup_row startup_decide(const struct startup_facts *f)
 {
+    if (f->marker != STARTUP_UNMARKED) {
+        return decide_marked(f);
+    }
     if (startup_has_data(f->state)) {
         return decide_with_data(f);
     }
@@ -136,6 +159,9 @@ enum startup_row startup_decide(const struct startup_facts *f)
     }
     if (f->has_other_list) {
         return STARTUP_ROW_OTHER_LIST;
+    }
+    if (f->is_marker_outdated) {
+        return STARTUP_ROW_UPDATE_MARKER;
     }
     bool ignores_backup =
         f->mode == STARTUP_MODE_NONE || (f->mode == STARTUP_MODE_REFUSE && !f->has_repository);

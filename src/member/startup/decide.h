@@ -31,6 +31,13 @@ enum startup_database {
     STARTUP_DATABASE_UNUSABLE, /* opening it has failed */
 };
 
+/* The effect of a restore marker (backup/restore/marker.h). */
+enum startup_marker {
+    STARTUP_UNMARKED, /* also if the data belongs to the marker's cluster */
+    STARTUP_MARKED,
+    STARTUP_MARKED_COMMITTED, /* on the coordinator, until the restored member is installed */
+};
+
 enum startup_repo {
     STARTUP_REPO_EMPTY,
     STARTUP_REPO_HAS_BACKUP,  /* has a recovery point */
@@ -69,6 +76,9 @@ struct startup_facts {
     bool has_standby_source;
 
     /* The disk. */
+    enum startup_marker
+        marker; /* unless UNMARKED, only peers in the marker's cluster count as running */
+    bool is_marker_outdated; /* the last poll has shown a new restore, a revision or a cancel */
     enum startup_state state;
     enum startup_identity identity; /* UNKNOWN without --join */
     bool is_data_arriving;          /* with --join: it has just appeared, and may be incomplete */
@@ -96,6 +106,9 @@ enum startup_action {
     STARTUP_RESYNC,
     STARTUP_AWAIT_DATA,
     STARTUP_SET_ASIDE,
+    STARTUP_UPDATE_MARKER,
+    STARTUP_LEAVE_OLD_CLUSTER, /* set the data aside that a restore has replaced */
+    STARTUP_INSTALL_RESTORE,   /* the same, and move the restored member into its place */
     STARTUP_OPEN_STANDBY,
     STARTUP_SEED,
     STARTUP_CREATE, /* etcd's first start with --initial-cluster-state=new */
@@ -128,6 +141,8 @@ struct startup_details {
     const char *data_dir;
     const char *stored;     /* the member on the disk, as NAME=URL */
     const char *other_list; /* --initial-cluster, if has_other_list */
+    const char *restore_id; /* of the marker, in hex */
+    const char *coordinator;
     const char *repo_url;
     const char *repo_detail;    /* UNREACHABLE: the error; UNUSABLE: the name of an object */
     const char *newest;         /* HAS_BACKUP: the newest recovery point */

@@ -13,6 +13,12 @@
 #define CHECK_KEYS "Check the URL and the keys with `cairnutl backup ls`"
 
 static const char *const messages[STARTUP_ROW_COUNT] = {
+    [STARTUP_ROW_MARKER_WITHOUT_JOIN] = "this machine takes part in the restore {restore_id} of "
+                                        "{coordinator}, which needs --join. Set CAIRN_JOIN again",
+    [STARTUP_ROW_WAIT_MARKED] = "This machine waits for the restore {restore_id}. If `cairnctl "
+                                "restore` no longer runs on {coordinator}, run it there again, "
+                                "or with --cancel. If {coordinator} is lost, restore on another "
+                                "machine with --without={coordinator}",
     [STARTUP_ROW_DATABASE_UNUSABLE] = "{failure}",
     [STARTUP_ROW_NOT_A_STANDBY] =
         "cannot start the standby: {data_dir} holds the data of a member that is not a standby, "
@@ -98,6 +104,8 @@ static const char *value_of(const char *at, const struct startup_facts *f,
         {"{peer_urls}", d->peer_urls},
         {"{stored}", d->stored},
         {"{other_list}", d->other_list},
+        {"{restore_id}", d->restore_id},
+        {"{coordinator}", d->coordinator},
         {"{repo_url}", d->repo_url},
         {"{repo_detail}", d->repo_detail},
         {"{newest}", d->newest},

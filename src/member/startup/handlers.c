@@ -49,7 +49,7 @@ static void member_urls(void *arg, struct strv *out)
 static void on_restore(void *arg, struct net_http_req *req)
 {
     struct startup *st = arg;
-    struct buf out = BUF_INIT;
+    struct buf out = BUF_INIT, markers = BUF_INIT;
     struct restore_barrier_status status = {.name = slice_cstr(st->member->name)};
     if (!peer_access_check(&st->access, req)) {
         return;
@@ -61,11 +61,22 @@ static void on_restore(void *arg, struct net_http_req *req)
         status.nonce = st->nonce;
         status.problem = buf_slice(&st->problem);
     }
+    restore_markers_encode(&st->markers, &markers);
+    status.markers = buf_slice(&markers);
+    if (st->facts.marker != STARTUP_UNMARKED) {
+        status.is_marked = true;
+        status.has_data = startup_has_data(st->facts.state);
+        status.position = st->position;
+        status.voters = buf_slice(&st->voters);
+        status.learners = buf_slice(&st->learners);
+    }
     status.request_nonce = st->request_nonce;
     status.objects_done = st->objects_done;
     status.objects_total = st->objects_total;
     restore_barrier_status_encode(&status, &out);
-    respond(req, 200, "text/plain; charset=utf-8", buf_slice(&out));
+    respond(req, status.is_marked ? BARRIER_STATUS_NOT_EMPTY : 200, "text/plain; charset=utf-8",
+            buf_slice(&out));
+    buf_deinit(&markers);
     buf_deinit(&out);
 }
 

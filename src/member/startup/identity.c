@@ -111,17 +111,18 @@ bool startup_removal_record(const struct restore_staging *dirs)
     return is_marked;
 }
 
-/* --wal-dir may be a mount point, so its segments are copied. */
+/* --wal-dir may be a mount point, so its segments are copied. So are the records that a repair has
+ * saved beside them, because they would prevent a new WAL. */
 static int wal_take(const struct restore_staging *dirs)
 {
     struct env_disk *disk = dirs->disk;
-    char *to = env_path_join(dirs->data_dir, "member/separate-wal");
+    char *to = data_dir_path(dirs->data_dir, DATA_DIR_SEPARATE_WAL);
     struct strv names = {0};
     int err = env_mkdir_all(disk, to, DIR_MODE);
+    err = err != 0 ? err : env_mkdir_all(disk, dirs->wal_dir, DIR_MODE);
     err = err != 0 ? err : env_list_names(disk, dirs->wal_dir, &names);
     for (size_t i = 0; err == 0 && i < names.count; i++) {
-        const char *extension = strrchr(names.items[i], '.');
-        if (extension != NULL && strcmp(extension, ".wal") == 0) {
+        if (strstr(names.items[i], ".wal") != NULL) {
             char *segment = env_path_join(dirs->wal_dir, names.items[i]);
             err = restore_wal_copy(disk, dirs->wal_dir, to, names.items[i]);
             err = err != 0 ? err : disk->ops->unlink(disk, segment);
@@ -133,27 +134,32 @@ static int wal_take(const struct restore_staging *dirs)
     return err != 0 ? err : disk->ops->sync_dir(disk, dirs->wal_dir);
 }
 
-int startup_set_aside(const struct restore_staging *dirs, struct buf *error)
+int startup_set_aside(const struct restore_staging *dirs, const char *prefix, const char *suffix,
+                      struct buf *error)
 {
     struct env_disk *disk = dirs->disk;
     char *member = data_dir_path(dirs->data_dir, DATA_DIR_MEMBER);
     struct buf aside = BUF_INIT;
     for (unsigned n = 1; n == 1 || env_exists(disk, buf_cstr(&aside)); n++) {
         buf_clear(&aside);
-        buf_printf(&aside, "%s/" DATA_DIR_REMOVED_PREFIX "%u", dirs->data_dir, n);
+        buf_printf(&aside, "%s/%s%u%s", dirs->data_dir, prefix, n, suffix);
     }
+    char *parent = env_path_dir(buf_cstr(&aside));
     int err = dirs->wal_dir[0] != '\0' ? wal_take(dirs) : 0;
+    err = err != 0 ? err : env_mkdir_all(disk, parent, DIR_MODE);
+    err = err != 0 ? err : disk->ops->sync_dir(disk, dirs->data_dir);
     err = err != 0 ? err : disk->ops->rename(disk, member, buf_cstr(&aside));
+    err = err != 0 ? err : disk->ops->sync_dir(disk, parent);
     err = err != 0 ? err : disk->ops->sync_dir(disk, dirs->data_dir);
     if (err != 0) {
-        buf_printf(error, "cannot move the data of this removed member to %s: ", buf_cstr(&aside));
+        buf_printf(error, "cannot move the old data of this member to %s: ", buf_cstr(&aside));
         env_disk_error(disk, error);
     } else {
-        log_warn(
-            "moved the data of the removed member aside; delete it when this machine votes again",
-            LOG_STR("path", buf_cstr(&aside)));
+        log_warn("moved the old data of this member aside; delete it when you no longer need it",
+                 LOG_STR("path", buf_cstr(&aside)));
     }
     buf_deinit(&aside);
+    mem_free(parent);
     mem_free(member);
     return err;
 }

@@ -30,7 +30,9 @@ enum startup_identity startup_identify(const struct restore_staging *dirs, const
  * the others had replaced it. It is then marked, and its next start sets it aside and joins. */
 bool startup_removal_record(const struct restore_staging *dirs);
 
-/* Renames the directory of a marked member, together with its WAL. Call it again after a crash. */
-MUST_USE int startup_set_aside(const struct restore_staging *dirs, struct buf *error);
+/* Moves the directory `member`, together with its WAL, to `prefix`, the lowest unused number and
+ * `suffix` in the data directory. Call it again after a crash. */
+MUST_USE int startup_set_aside(const struct restore_staging *dirs, const char *prefix,
+                               const char *suffix, struct buf *error);
 
 #endif

@@ -60,6 +60,9 @@ enum startup_state startup_inspect(const struct restore_staging *dirs)
     if (state != STARTUP_EMPTY) {
         return state;
     }
+    if (has_entry(dirs, DATA_DIR_SEPARATE_WAL)) {
+        return STARTUP_WAL_ONLY; /* startup_set_aside was interrupted */
+    }
     struct buf plan = BUF_INIT;
     if (restore_staging_read_plan(dirs, &plan) != ERR_NOT_FOUND) {
         bool is_switch = slice_has_prefix(buf_slice(&plan), SLICE_LIT(RESTORE_PLAN_STANDBY_SWITCH));

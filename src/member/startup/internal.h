@@ -8,6 +8,7 @@
 #include "startup/startup.h"
 #include "startup/barrier.h"
 #include "startup/decide.h"
+#include "env/data_dir.h"
 #include "net/http_request.h"
 #include "net/server.h"
 #include "peer/access.h"
@@ -17,6 +18,9 @@ enum {
     STARTUP_POLL_PERIOD_MS = 1000, /* between two polls of the peers */
     STARTUP_LIST_PERIOD_MS = 5000, /* between two listings of the repository */
 };
+
+/* Data that a restore has replaced is in this directory, followed by its ID and a number. */
+#define STARTUP_OLD_DATA_PREFIX DATA_DIR_RESTORE_PREFIX "old-"
 
 #define STARTUP_NEVER_SERVED                                                                       \
     "is a member that has never served and has no keys. Start the members that have data. If "     \
@@ -45,6 +49,7 @@ struct startup_peer {
     enum restore_barrier_peer_state state;
     struct buf body; /* its /cairn/restore response; `status` borrows from it */
     struct restore_barrier_status status;
+    struct restore_markers markers; /* from `status` */
     struct startup_live_peer live;
     struct buf failure;        /* why it is unreachable or forbidden */
     struct buf added_settings; /* `live` borrows it */
@@ -57,8 +62,9 @@ struct startup {
     struct restore_staging staging; /* the member's directories */
     struct startup_facts facts;
     struct startup_result *result;
-    bool is_prepared;          /* startup_prepare has run */
-    bool is_open;              /* open_member has succeeded */
+    bool is_prepared; /* startup_prepare has run */
+    bool is_open;     /* open_member has succeeded */
+    bool must_repeat; /* a marker no longer holds the machine, so the startup begins again */
     uint64_t flags_cluster_id; /* the IDs that a bootstrap would use; 0: the flags are invalid */
     uint64_t flags_member_id;
     bool had_data_dir;       /* before this start */
@@ -110,6 +116,13 @@ struct startup {
     struct buf refusal;      /* the problem of any machine, for cairnpb.Bootstrap/Start */
     uint64_t request_end_ms; /* until then, a bootstrap request is pending */
     bool is_bootstrap_logged;
+
+    /* `cairnctl restore`. */
+    struct restore_markers markers;
+    struct restore_marker marker; /* the one that holds this machine; cluster_id 0: none */
+    struct restore_position position;
+    struct buf voters, learners; /* see restore_barrier_status */
+    struct strv machines; /* in the command: all that it polls, as NAME=URL, this one first */
 
     struct startup_peer peers[BARRIER_MEMBERS_MAX];
     size_t peer_count;
@@ -170,6 +183,11 @@ static inline bool startup_is_bootstrapping(const struct startup *st)
 }
 
 /* run.c */
+/* Creates the state. The arguments are those of startup_run. */
+struct startup *startup_create(const struct startup_options *options, struct startup_result *out,
+                               struct buf *error);
+/* Stops listening, closes the repositories and frees the state. */
+void startup_destroy(struct startup *st);
 /* Publishes st->status. Returns false if the last report is too recent. */
 bool startup_status_report(struct startup *st, const char *prefix);
 
@@ -183,6 +201,21 @@ MUST_USE int startup_observe(struct startup *st);
 bool startup_repository_refresh(struct startup *st, bool is_urgent);
 /* Closes what startup_prepare has opened, if anything. */
 void startup_repositories_close(struct startup *st);
+
+/* marked.c */
+/* Returns the member's directories, with the staging directory of `cairnctl restore`. */
+struct restore_staging startup_manual_staging(const struct startup *st);
+/* Returns the cluster ID in the WAL, or 0. */
+uint64_t startup_stored_cluster_id(const struct restore_staging *dirs);
+/* Reads st->markers, and sets st->marker and the facts about it. For a marked machine, it also
+ * inspects the disk. */
+MUST_USE int startup_marker_inspect(struct startup *st);
+/* Returns the marker of the restore that `peer` coordinates and has not started, or a zeroed one. */
+struct restore_marker startup_marker_of_coordinator(const struct startup_peer *peer);
+/* Sets *out to the markers that the last poll calls for. Returns true if they differ from st->markers. */
+bool startup_markers_follow(const struct startup *st, struct restore_markers *out);
+/* Performs one of the three actions of a restore. Returns ERR_LOCKED, with st->reason, to wait. */
+MUST_USE int startup_marker_act(struct startup *st, enum startup_action action);
 
 /* resync.c */
 /* Tries to replace the database with another member's, and records the outcome in the result. */

@@ -312,7 +312,8 @@ static void observe_with_join_list(struct startup *st)
     startup_poll_peers(st);
     /* A repository that was mounted a moment ago must prevent a new cluster. */
     bool may_stage = is_requested || startup_bootstrap_is_proposed(st);
-    if (st->live.url == NULL && startup_repository_refresh(st, may_stage)) {
+    if (st->live.url == NULL && !st->facts.is_marker_outdated &&
+        startup_repository_refresh(st, may_stage)) {
         buf_clear(&st->backup_members);
         startup_poll_peers(st); /* to see a member that has written to the repository */
     }
@@ -327,6 +328,11 @@ static void observe_with_join_list(struct startup *st)
 
 int startup_observe(struct startup *st)
 {
+    if (st->facts.marker != STARTUP_UNMARKED) {
+        int err = startup_listen(st);
+        startup_poll_peers(st);
+        return err;
+    }
     if (st->is_staged) {
         startup_poll_peers(st);
         return 0;

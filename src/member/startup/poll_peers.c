@@ -47,7 +47,8 @@ static void peers_add(struct startup *st, const char *cluster, enum restore_barr
     strv_split(&lost, role == BARRIER_ROLE_LISTED ? st->options.without : "", ',');
     if (initial_cluster_parse(cluster, &ic, NULL) == 0) {
         for (size_t i = 0; i < ic.count && st->peer_count < BARRIER_MEMBERS_MAX; i++) {
-            if (!has_peer(st, ic.items[i].name) && ic.items[i].urls.count > 0) {
+            if ((st->machines.count > 0 || !has_peer(st, ic.items[i].name)) &&
+                ic.items[i].urls.count > 0) {
                 struct startup_peer *peer = &st->peers[st->peer_count++];
                 *peer = (struct startup_peer){.owner = st};
                 peer->role = strv_contains(&lost, ic.items[i].name) ? BARRIER_ROLE_OTHER : role;
@@ -131,8 +132,12 @@ static void on_members(void *arg, const struct net_response *a)
         return;
     }
     const struct member *named = membership_find_name(&ms, peer->name);
-    if (!peer->owner->facts.has_join_list ||
-        (named != NULL && member_has_any_peer_url(named, &peer->urls))) {
+    const struct startup *st = peer->owner;
+    if (st->machines.count == 0 && st->marker.cluster_id != 0 &&
+        a->cluster_id != st->marker.cluster_id) {
+        buf_append_cstr(&peer->failure, "runs in another cluster than the restored one");
+    } else if (!st->facts.has_join_list ||
+               (named != NULL && member_has_any_peer_url(named, &peer->urls))) {
         members_note(peer, a->cluster_id, &ms);
     } else if (ms.count == 0) {
         buf_append_cstr(&peer->failure, STARTUP_NEVER_SERVED);
@@ -159,13 +164,26 @@ static void on_status(void *arg, const struct net_response *a)
         poll_done(peer);
         return;
     }
-    if (a->status != 200 || a->body.len > BARRIER_STATUS_BYTES_MAX) {
+    if ((a->status != 200 && a->status != BARRIER_STATUS_NOT_EMPTY) ||
+        a->body.len > BARRIER_STATUS_BYTES_MAX) {
         request_start(peer, "/members", on_members);
         return;
     }
     buf_append_slice(&peer->body, a->body);
-    if (restore_barrier_status_decode(buf_slice(&peer->body), &peer->status) == 0 &&
-        slice_equal_cstr(peer->status.name, peer->name)) {
+    bool is_valid = restore_barrier_status_decode(buf_slice(&peer->body), &peer->status) == 0 &&
+                    slice_equal_cstr(peer->status.name, peer->name) &&
+                    restore_markers_decode(peer->status.markers, &peer->markers) == 0;
+    if (!is_valid) {
+        peer->status = (struct restore_barrier_status){0};
+    }
+    if (peer->status.is_marked) {
+        peer->state = BARRIER_PEER_MARKED;
+        buf_printf(&peer->failure, "waits for the restore %" PRIx64,
+                   restore_markers_current(&peer->markers).cluster_id);
+    } else if (a->status != 200) {
+        request_start(peer, "/members", on_members);
+        return;
+    } else if (is_valid) {
         peer->state = BARRIER_PEER_WAITING;
     } else {
         buf_append_cstr(&peer->failure, "a machine with another name responds there");
@@ -218,14 +236,15 @@ static void facts_summarize(struct startup *st)
     } else {
         f->peers = empty > 0 ? STARTUP_PEERS_SOME_EMPTY : STARTUP_PEERS_SILENT;
     }
+    struct restore_markers next;
+    f->is_marker_outdated = startup_markers_follow(st, &next);
     f->standing = standing_of(st);
     f->has_name_in_cluster = st->live.is_started;
 }
 
-void startup_poll_peers(struct startup *st)
+static void peers_add_configured(struct startup *st)
 {
     struct buf members = BUF_INIT;
-    startup_peers_free(st);
     if (st->is_staged) {
         buf_append_slice(&members, st->staged.plan.members);
         peers_add(st, buf_cstr(&members), BARRIER_ROLE_PLANNED);
@@ -236,6 +255,17 @@ void startup_poll_peers(struct startup *st)
         peers_add(st, buf_cstr(&st->backup_members), BARRIER_ROLE_OTHER);
     }
     buf_deinit(&members);
+}
+
+void startup_poll_peers(struct startup *st)
+{
+    startup_peers_free(st);
+    if (st->machines.count == 0) {
+        peers_add_configured(st);
+    }
+    for (size_t i = 0; i < st->machines.count; i++) {
+        peers_add(st, st->machines.items[i], BARRIER_ROLE_LISTED);
+    }
     st->requests_in_flight = st->peer_count;
     for (size_t i = 0; i < st->peer_count; i++) {
         request_start(&st->peers[i], BARRIER_STATUS_PATH, on_status);

@@ -6,12 +6,14 @@
  * Invariant: the disk is inspected after each observation, because polls take seconds and a volume
  * may be mounted meanwhile.
  */
+#include <inttypes.h>
+
 #include "base/log.h"
 #include "driver/resync_marker.h"
 #include "membership/initial_cluster.h"
 #include "startup/internal.h"
 
-enum { REPORT_PERIOD_MS = 10000, ARRIVAL_MAX_MS = 300000 };
+enum { REPORT_PERIOD_MS = 10000, MARKED_POLL_MS = 250, ARRIVAL_MAX_MS = 300000 };
 
 /* ---- waiting ---- */
 
@@ -37,7 +39,9 @@ static int poll_pause(struct startup *st)
         buf_append_cstr(st->error, "the start was canceled");
         return ERR_CLOSED;
     }
-    startup_pause(st, STARTUP_POLL_PERIOD_MS);
+    /* The cluster is down while a marked machine waits. */
+    startup_pause(st,
+                  st->facts.marker == STARTUP_UNMARKED ? STARTUP_POLL_PERIOD_MS : MARKED_POLL_MS);
     return 0;
 }
 
@@ -54,7 +58,9 @@ static int keep_waiting(struct startup *st)
     if (st->is_restoring && startup_status_report(st, "restored, waiting to start: ")) {
         log_warn("restored data is ready; waiting to start", LOG_STR("reason", reason));
     } else if (!st->is_restoring && startup_status_report(st, "waiting to join: ")) {
-        log_warn("this machine has no data and waits to join its cluster",
+        log_warn(st->facts.marker == STARTUP_UNMARKED
+                     ? "this machine has no data and waits to join its cluster"
+                     : "this machine waits to join a restored cluster",
                  LOG_STR("reason", reason));
     }
     return poll_pause(st);
@@ -102,7 +108,11 @@ static int disk_inspect(struct startup *st)
 static int facts_update(struct startup *st)
 {
     struct startup_facts *f = &st->facts;
-    int err = disk_inspect(st);
+    int err = startup_marker_inspect(st);
+    if (err != 0 || st->must_repeat || f->marker != STARTUP_UNMARKED) {
+        return err;
+    }
+    err = disk_inspect(st);
     if (st->result->has_data && f->database != STARTUP_DATABASE_UNUSABLE) {
         bool is_marked =
             resync_marker_get(st->env->disk, st->member->data_dir) != RESYNC_MARKER_NONE;
@@ -115,13 +125,16 @@ static int facts_update(struct startup *st)
 
 static void explain(struct startup *st, enum startup_row row, struct buf *out)
 {
-    struct buf urls = BUF_INIT, clusters = BUF_INIT;
+    struct buf urls = BUF_INIT, clusters = BUF_INIT, id = BUF_INIT;
+    buf_printf(&id, "%" PRIx64, st->marker.cluster_id);
     strv_join(&urls, st->options.peer_urls, ",");
     struct startup_details d = {.name = st->member->name,
                                 .peer_urls = buf_cstr(&urls),
                                 .data_dir = st->member->data_dir,
                                 .stored = buf_cstr(&st->stored),
                                 .other_list = st->options.replaced_list,
+                                .restore_id = buf_cstr(&id),
+                                .coordinator = st->marker.coordinator,
                                 .repo_url = st->fetch.store == NULL ? "" : st->fetch.store->url,
                                 .repo_detail = buf_cstr(&st->repo_detail),
                                 .newest = buf_cstr(&st->repo_newest),
@@ -129,6 +142,7 @@ static void explain(struct startup *st, enum startup_row row, struct buf *out)
     startup_peers_details(st, &clusters, &d);
     startup_explain(row, &st->facts, &d, out);
     buf_deinit(&urls);
+    buf_deinit(&id);
     buf_deinit(&clusters);
 }
 
@@ -151,6 +165,7 @@ static int member_open(struct startup *st)
     if (st->result->has_data) { /* first, because the start may need the space */
         staging_clear(st);
     }
+    st->options.config->markers = st->markers;
     st->options.config->driver.must_exist = st->result->has_data;
     int err = st->options.open_member(st->options.arg, &cause);
     st->is_open = err == 0;
@@ -209,7 +224,13 @@ static int set_aside(struct startup *st)
     st->result->has_data = false;
     st->facts.identity = STARTUP_IDENTITY_UNKNOWN;
     st->facts.database = STARTUP_DATABASE_UNTRIED;
-    return startup_set_aside(&st->staging, st->error);
+    return startup_set_aside(&st->staging, DATA_DIR_REMOVED_PREFIX, "", st->error);
+}
+
+static int marker_act(struct startup *st, enum startup_action action)
+{
+    int err = startup_marker_act(st, action);
+    return err == ERR_LOCKED ? keep_waiting(st) : err;
 }
 
 static int admission_request(struct startup *st)
@@ -250,6 +271,9 @@ static int perform(struct startup *st, enum startup_row row)
         return 0;
     case STARTUP_AWAIT_DATA: return data_await(st);
     case STARTUP_SET_ASIDE: return set_aside(st);
+    case STARTUP_UPDATE_MARKER:
+    case STARTUP_LEAVE_OLD_CLUSTER:
+    case STARTUP_INSTALL_RESTORE: return marker_act(st, startup_action_of(row));
     case STARTUP_OPEN_STANDBY:
     case STARTUP_SEED: return standby_open(st);
     case STARTUP_REQUEST_ADMISSION: return admission_request(st);
@@ -282,22 +306,24 @@ struct restore_staging startup_directories(const struct node_config *config)
                                     .wal_dir = config->driver.wal_dir};
 }
 
-static void destroy(struct startup *st)
+void startup_destroy(struct startup *st)
 {
     struct buf *texts[] = {&st->settings,    &st->plan,           &st->status,  &st->repo_newest,
                            &st->repo_detail, &st->backup_members, &st->failure, &st->problem,
-                           &st->refusal,     &st->reason,         &st->stored};
+                           &st->refusal,     &st->reason,         &st->stored,  &st->voters,
+                           &st->learners};
     startup_stop_listening(st);
     startup_peers_free(st);
     startup_repositories_close(st);
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
         buf_deinit(texts[i]);
     }
+    strv_deinit(&st->machines);
     mem_free(st);
 }
 
-int startup_run(const struct startup_options *options, struct startup_result *out,
-                struct buf *error)
+struct startup *startup_create(const struct startup_options *options, struct startup_result *out,
+                               struct buf *error)
 {
     const struct node_config *config = options->config;
     struct startup *st = mem_zalloc(sizeof(*st));
@@ -317,8 +343,20 @@ int startup_run(const struct startup_options *options, struct startup_result *ou
         initial_cluster_overlap(options->replaced_list, config->driver.initial_cluster) !=
             INITIAL_OVERLAP_ALL;
     *out = (struct startup_result){0};
+    return st;
+}
+
+int startup_run(const struct startup_options *options, struct startup_result *out,
+                struct buf *error)
+{
+    struct startup *st = startup_create(options, out, error);
     int err = 0;
-    while (!st->is_open && err == 0 && (err = facts_update(st)) == 0) {
+    while (!st->is_open && err == 0 && (st->must_repeat || (err = facts_update(st)) == 0)) {
+        if (st->must_repeat) {
+            startup_destroy(st);
+            st = startup_create(options, out, error);
+            continue;
+        }
         enum startup_row row = startup_decide(&st->facts);
         buf_clear(&st->reason);
         err = perform(st, row);
@@ -329,6 +367,6 @@ int startup_run(const struct startup_options *options, struct startup_result *ou
                  "after losing its disk; remove the setting that is out of date",
                  LOG_STR("initial-cluster", options->replaced_list));
     }
-    destroy(st);
+    startup_destroy(st);
     return err;
 }

@@ -37,10 +37,10 @@ int startup_list(struct startup *st, struct buf *error)
     size_t count = 0;
     int64_t reserved = 0;
     int err = backup_fetch_timelines(&st->fetch, &timelines, &count, error);
-    err = err != 0 ? err : backup_reservation_highest(&st->fetch, &reserved, error);
+    err = err != 0 ? err : backup_reservation_highest(&st->fetch, NULL, &reserved, error);
     int64_t start_revision = backup_restored_start_revision(timelines, count, reserved);
     if (err == 0 && st->destination.store != NULL) {
-        err = backup_reservation_highest(&st->destination, &reserved, error);
+        err = backup_reservation_highest(&st->destination, NULL, &reserved, error);
         start_revision = backup_bump_revision(reserved) > start_revision
                              ? backup_bump_revision(reserved)
                              : start_revision;
@@ -291,6 +291,30 @@ static int start_revision_check(struct startup *st)
     return err;
 }
 
+/* The backup may still end with the very data that an administrator has replaced. */
+static int manual_restore_check(struct startup *st)
+{
+    int64_t reserved = 0;
+    if (st->is_clone) {
+        return 0;
+    }
+    int err =
+        backup_reservation_highest(&st->fetch, BACKUP_RESERVATION_MANUAL, &reserved, st->error);
+    for (size_t i = 0; i < st->timeline_count; i++) {
+        reserved = st->timelines[i].first_revision >= reserved ? 0 : reserved;
+    }
+    if (err == 0 && reserved != 0) {
+        buf_printf(st->error,
+                   "`cairnctl restore` has reserved revision %" PRId64
+                   " for a cluster that has no backup yet, so the backup may hold data "
+                   "that was replaced on purpose. Run `cairnctl restore` on one machine, with the "
+                   "earlier source or --to latest",
+                   reserved);
+        err = ERR_EXISTS;
+    }
+    return err;
+}
+
 /* A fixed point or timeline that was left in the settings must not undo the work done since. */
 static int reuse_check(struct startup *st, size_t from, const struct backup_point *p)
 {
@@ -396,6 +420,7 @@ int startup_stage(struct startup *st, struct backup_target target)
     st->is_staged = false;
     int err = key_open(st);
     err = err != 0 ? err : destination_check(st);
+    err = err != 0 ? err : manual_restore_check(st);
     err = err != 0 ? err : timeline_choose(st, &at);
     err = err != 0 ? err : start_revision_check(st);
     err = err != 0 ? err : startup_staging_begin(st, &file);

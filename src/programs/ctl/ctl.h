@@ -164,6 +164,9 @@ extern const struct cli_cmd ctl_root;
 extern const struct cli_group ctl_groups[];
 extern const struct cli_flag ctl_undelete_flags[];
 extern const struct cli_flag ctl_rollback_flags[];
+/* The flags of restore.c. */
+extern const struct cli_flag ctl_restore_flags[];
+extern const struct cli_flag ctl_rejoin_flags[];
 /* The subcommands of `standby`. */
 extern const struct cli_cmd ctl_standby_cmds[];
 
@@ -224,6 +227,10 @@ int ctl_run_backup_wait(struct cli_ctx *ctx);
 int ctl_run_backup_undelete(struct cli_ctx *ctx);
 /* Runs `backup rollback`. */
 int ctl_run_backup_rollback(struct cli_ctx *ctx);
+/* Runs `restore`. */
+int ctl_run_restore(struct cli_ctx *ctx);
+/* Runs `rejoin`. */
+int ctl_run_rejoin(struct cli_ctx *ctx);
 /* Runs `version`. */
 int ctl_run_version(struct cli_ctx *ctx);
 /* Runs `completion`. */

@@ -12,12 +12,12 @@
 #include "ctl/config_file.h"
 #include "ctl/peer_port.h"
 #include "ctl/pki_cmd.h"
+#include "ctl/service.h"
 #include "health/conditions.h"
 #include "os/os.h"
 #include "tls/texts.h"
 
 enum {
-    ARGUMENTS_MAX = 16,
     START_MS = 30000,
     PROBE_TIMEOUT_MS = 2000,
     PROBE_PAUSE_MS = 200,
@@ -42,37 +42,9 @@ const struct cli_flag ctl_install_flags[] = {
 
 /* ---- changing the machine ---- */
 
-/* Runs `command`, whose words are separated by single spaces. */
-static int command_run(struct ctl *c, const char *command)
-{
-    struct strv words = {0};
-    char *argv[ARGUMENTS_MAX] = {0};
-    struct os_exit status = {0};
-    int pid;
-    strv_split(&words, command, ' ');
-    ensure(words.count < ARGUMENTS_MAX);
-    memcpy(argv, words.items, words.count * sizeof(argv[0]));
-    ctl_flush(c);
-    int err = os_spawn(argv, NULL, &pid);
-    err = err != 0 ? err : os_child_wait(pid, &status);
-    strv_deinit(&words);
-    if (err == 0 && status.code == 0 && status.signo == 0) {
-        return 0;
-    }
-    int rc = cli_fail(&c->fail, CLI_RC_ERROR, "`%s` failed: ", command);
-    if (err != 0) {
-        os_append_errno(&c->fail.text);
-    } else {
-        os_exit_text(&status, &c->fail.text);
-    }
-    buf_append_cstr(&c->advice, "  Fix the cause, and run the command again. If the user cairn is "
-                                "missing, run `systemd-sysusers cairn.conf`.\n");
-    return rc;
-}
-
 static int directory_create(struct ctl *c, const char *dir)
 {
-    return command_run(c, ctl_pki_path(c, "install -d -m 0750 -o cairn -g cairn %s", dir));
+    return ctl_command_run(c, ctl_pki_path(c, "install -d -m 0750 -o cairn -g cairn %s", dir));
 }
 
 static int file_write(struct ctl *c, const char *path, struct slice content, uint32_t mode)
@@ -98,7 +70,7 @@ static int files_write(struct install_plan *p)
     for (size_t i = 0; rc == 0 && i < p->file_count; i++) {
         rc = file_write(c, p->files[i].path, buf_slice(&p->files[i].content), p->files[i].mode);
     }
-    return rc != 0 ? rc : command_run(c, "chown -R cairn:cairn " INSTALL_PKI_DIR);
+    return rc != 0 ? rc : ctl_command_run(c, "chown -R cairn:cairn " INSTALL_PKI_DIR);
 }
 
 static const char *client_url(struct ctl *c, const struct join_entry *e)
@@ -149,10 +121,10 @@ static int service_start(struct install_plan *p)
 {
     struct ctl *c = p->c;
     bool is_changed = p->file_count > 0;
-    int rc = command_run(c, "systemctl daemon-reload");
-    rc = rc != 0 ? rc : command_run(c, "systemctl enable cairn");
-    rc = rc != 0 || p->has_data ? rc : command_run(c, "systemctl stop cairn");
-    rc = rc != 0 ? rc : command_run(c, "systemctl start --no-block cairn");
+    int rc = ctl_command_run(c, "systemctl daemon-reload");
+    rc = rc != 0 ? rc : ctl_command_run(c, "systemctl enable cairn");
+    rc = rc != 0 || p->has_data ? rc : ctl_command_run(c, "systemctl stop cairn");
+    rc = rc != 0 ? rc : ctl_command_run(c, "systemctl start --no-block cairn");
     if (rc == 0 && is_changed && p->has_data) {
         buf_append_cstr(&c->err,
                         "Warning: if the member was already running, the new settings apply "

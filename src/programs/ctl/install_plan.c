@@ -5,6 +5,7 @@
 #include "backup/restore/new_cluster.h"
 #include "ctl/install.h"
 #include "ctl/pki_cmd.h"
+#include "ctl/service.h"
 #include "env/data_dir.h"
 #include "membership/initial_cluster.h"
 #include "objstore/objstore.h"
@@ -14,8 +15,6 @@
 #include "utl/settings.h"
 
 #define ETCD_SETTINGS_FILE "/etc/default/etcd"
-#define STATE_DIR "/var/lib/cairn"
-#define DROP_IN_DIR "/etc/systemd/system/cairn.service.d"
 #define PLAIN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/.,:=_-+@"
 
 #define FAIL(p, ...) cli_fail(&(p)->c->fail, CLI_RC_ERROR, __VA_ARGS__)
@@ -44,17 +43,6 @@ static const char *parent_of(const struct install_plan *p, const char *path)
 
 /* ---- files ---- */
 
-/* A missing file is empty. */
-static int file_read(struct install_plan *p, const char *path, struct buf *out)
-{
-    struct env_disk *disk = p->c->env->disk;
-    int err = env_read_file(disk, path, MEMBER_SETTINGS_BYTES_MAX, out);
-    if (err == 0 || err == ERR_NOT_FOUND) {
-        return 0;
-    }
-    return ctl_pki_status(p->c, pki_file_error(disk, "read", path, err, &p->c->fail.text));
-}
-
 static struct buf *file_add(struct install_plan *p, const char *path, uint32_t mode)
 {
     ensure(p->file_count < INSTALL_FILES_MAX);
@@ -67,7 +55,7 @@ static int file_require(struct install_plan *p, const char *path, struct slice c
                         uint32_t mode, const char *advice)
 {
     struct buf found = BUF_INIT;
-    int rc = file_read(p, path, &found);
+    int rc = ctl_service_file_read(p->c, path, &found);
     if (rc == 0 && found.len == 0) {
         buf_append_slice(file_add(p, path, mode), content);
     } else if (rc == 0 && !slice_equal(buf_slice(&found), content)) {
@@ -79,8 +67,8 @@ static int file_require(struct install_plan *p, const char *path, struct slice c
 
 static int drop_in_require(struct install_plan *p, const char *name, const char *content)
 {
-    return file_require(p, ctl_pki_path(p->c, DROP_IN_DIR "/%s", name), slice_cstr(content), 0644,
-                        "Move it away, and run the command again.");
+    return file_require(p, ctl_pki_path(p->c, SERVICE_DROP_IN_DIR "/%s", name), slice_cstr(content),
+                        0644, "Move it away, and run the command again.");
 }
 
 /* ---- the existing settings ---- */
@@ -90,29 +78,16 @@ const char *install_plan_setting(const struct install_plan *p, const char *varia
     return ctl_cstr(p->c, member_settings_find(buf_slice(&p->settings), variable));
 }
 
-static int unit_read(struct install_plan *p, struct buf *out)
-{
-    static const char *const dirs[] = {"/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib"};
-    int rc = 0;
-    for (size_t i = 0; rc == 0 && out->len == 0 && i < ARRAY_LEN(dirs); i++) {
-        rc = file_read(p, ctl_pki_path(p->c, "%s/systemd/system/cairn.service", dirs[i]), out);
-    }
-    return rc != 0 || out->len > 0
-               ? rc
-               : FAIL(p, "cairn.service is not installed, or is masked. Install the package cairn "
-                         "first; see docs/get-started/install.md");
-}
-
 /* The plan would examine and protect the wrong directory. */
 static int drop_ins_check(struct install_plan *p)
 {
     struct strv names = {0};
     int rc = 0;
-    (void)!env_list_names(p->c->env->disk, DROP_IN_DIR, &names);
+    (void)!env_list_names(p->c->env->disk, SERVICE_DROP_IN_DIR, &names);
     for (size_t i = 0; rc == 0 && i < names.count; i++) {
-        const char *path = ctl_pki_path(p->c, DROP_IN_DIR "/%s", names.items[i]);
+        const char *path = ctl_pki_path(p->c, SERVICE_DROP_IN_DIR "/%s", names.items[i]);
         struct buf text = BUF_INIT;
-        rc = file_read(p, path, &text);
+        rc = ctl_service_file_read(p->c, path, &text);
         if (rc == 0 && (strstr(buf_cstr(&text), "ETCD_DATA_DIR") != NULL ||
                         strstr(buf_cstr(&text), "ETCD_WAL_DIR") != NULL)) {
             rc = FAIL(
@@ -132,13 +107,13 @@ static int settings_read(struct install_plan *p)
                                             "ETCD_PEER_TRUSTED_CA_FILE", "ETCD_DISCOVERY_SRV",
                                             "ETCD_DISCOVERY_ENDPOINTS"};
     struct buf unit = BUF_INIT;
-    int rc = unit_read(p, &unit);
+    int rc = ctl_service_unit_read(p->c, &unit);
     if (rc == 0 && strstr(buf_cstr(&unit), ETCD_SETTINGS_FILE) != NULL) {
-        rc = file_read(p, ETCD_SETTINGS_FILE, &p->settings);
+        rc = ctl_service_file_read(p->c, ETCD_SETTINGS_FILE, &p->settings);
         buf_append_byte(&p->settings, '\n');
     }
     buf_deinit(&unit);
-    rc = rc != 0 ? rc : file_read(p, MEMBER_SETTINGS_FILE, &p->settings);
+    rc = rc != 0 ? rc : ctl_service_file_read(p->c, MEMBER_SETTINGS_FILE, &p->settings);
     for (size_t i = 0; rc == 0 && i < ARRAY_LEN(conflicts); i++) {
         if (install_plan_setting(p, conflicts[i])[0] != '\0') {
             rc = FAIL(p,
@@ -204,7 +179,7 @@ static int settings_plan(struct install_plan *p)
                     buf_cstr(&p->additions));
     }
     struct buf *text = file_add(p, MEMBER_SETTINGS_FILE, st.mode);
-    rc = file_read(p, MEMBER_SETTINGS_FILE, text);
+    rc = ctl_service_file_read(p->c, MEMBER_SETTINGS_FILE, text);
     buf_printf(text, "%s# Added by `cairnctl install`.\n%s", text->len > 0 ? "\n" : "",
                buf_cstr(&p->additions));
     return rc;
@@ -392,7 +367,7 @@ static int lists_check(struct install_plan *p, const char *list)
 /* Appends the setting that lets the service write to a directory outside its state directory. */
 static int directory_allow(struct install_plan *p, const char *dir, struct buf *drop_in)
 {
-    if (dir[0] == '\0' || is_below(dir, STATE_DIR)) {
+    if (dir[0] == '\0' || is_below(dir, SERVICE_STATE_DIR)) {
         return 0;
     }
     buf_printf(drop_in, "[Service]\nReadWritePaths=%s\n", dir);
@@ -409,14 +384,14 @@ static int data_plan(struct install_plan *p)
 {
     const char *dir = install_plan_setting(p, "ETCD_DATA_DIR");
     const char *wal = install_plan_setting(p, "ETCD_WAL_DIR");
-    dir = dir[0] != '\0' ? dir : STATE_DIR "/default";
+    dir = dir[0] != '\0' ? dir : SERVICE_STATE_DIR "/default";
     if (dir[0] != '/' || !is_plain(dir) || (wal[0] != '\0' && wal[0] != '/') || !is_plain(wal)) {
         return FAIL(p, "ETCD_DATA_DIR and ETCD_WAL_DIR in " MEMBER_SETTINGS_FILE
                        " must be absolute paths without spaces or special characters");
     }
     struct buf list = BUF_INIT;
     join_list_initial_cluster(&p->list, "https", &list);
-    const struct restore_staging dirs = {p->c->env->disk, os_append_errno, dir, wal, false};
+    const struct restore_staging dirs = {p->c->env->disk, os_append_errno, dir, wal, false, NULL};
     p->has_data = startup_has_data(startup_inspect(&dirs));
     int rc = p->has_data ? data_check(p, &dirs, buf_cstr(&list)) : lists_check(p, buf_cstr(&list));
     buf_deinit(&list);
@@ -490,15 +465,6 @@ static int backup_plan(struct install_plan *p)
 
 /* ---- the whole plan ---- */
 
-static int user_check(struct install_plan *p)
-{
-    struct buf user = BUF_INIT;
-    os_user_name(&user);
-    bool is_root = strcmp(buf_cstr(&user), "root") == 0;
-    buf_deinit(&user);
-    return is_root ? 0 : FAIL(p, "install writes to /etc and starts a service. Run it as root");
-}
-
 int install_plan_build(struct install_plan *p)
 {
     if (flag_of(p, "join")[0] == '\0' || flag_of(p, "pki")[0] == '\0') {
@@ -506,7 +472,8 @@ int install_plan_build(struct install_plan *p)
                         "install requires --join with all machines, and --pki with the directory "
                         "from `cairnctl pki init`");
     }
-    int rc = user_check(p);
+    int rc =
+        ctl_is_root() ? 0 : FAIL(p, "install writes to /etc and starts a service. Run it as root");
     rc = rc != 0 ? rc : settings_read(p);
     rc = rc != 0 ? rc : list_read(p);
     rc = rc != 0 ? rc : pki_plan(p);

@@ -39,7 +39,6 @@ static const struct cli_suggestion command_hints[] = {
     {"health", "@ endpoint health --cluster"},
     {"members", "@ member list"},
     {"save", "@ snapshot save FILE"},
-    {"restore", "cairnutl snapshot restore FILE --data-dir=NEW"},
     {"login", "@ --user=NAME get KEY"},
     {NULL, NULL},
 };

@@ -27,6 +27,7 @@ static int on_entry(void *arg, const char *name)
         n->has_proxy = true;
     } else if (strcmp(name, RESTORE_STAGING_DIR) != 0 &&
                strncmp(name, DATA_DIR_REMOVED_PREFIX, strlen(DATA_DIR_REMOVED_PREFIX)) != 0 &&
+               strncmp(name, DATA_DIR_RESTORE_PREFIX, strlen(DATA_DIR_RESTORE_PREFIX)) != 0 &&
                strncmp(name, STANDBY_OLD_PREFIX, strlen(STANDBY_OLD_PREFIX)) != 0) {
         log_warn("found invalid file under data directory", LOG_STR("filename", name),
                  LOG_STR("data-dir", n->dir));

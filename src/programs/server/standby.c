@@ -53,8 +53,8 @@ static int flags_check(const struct server_run *r, struct buf *error)
 int server_standby_open(void *run, bool has_data, struct buf *error)
 {
     struct server_run *r = run;
-    const struct restore_staging dirs = {r->env->disk, os_append_errno, r->config.data_dir, "",
-                                         false};
+    const struct restore_staging dirs = {r->env->disk, os_append_errno, r->config.data_dir,
+                                         "",           false,           NULL};
     const struct flags *f = r->flags;
     struct server_config *sc = &r->config.server;
     struct strv endpoints = {0};

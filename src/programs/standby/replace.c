@@ -117,7 +117,7 @@ static int commit_run(struct standby *s, struct buf *error)
 
 static int clear_run(struct standby *s, struct buf *error)
 {
-    const struct restore_staging staging = {s->env->disk, NULL, s->data_dir, "", true};
+    const struct restore_staging staging = {s->env->disk, NULL, s->data_dir, "", true, NULL};
     if (s->replace.kind == REPLACE_RESEED && s->download.path != NULL) {
         (void)env_remove_large(s->env->disk, s->download.path);
     }

@@ -113,7 +113,11 @@ static int print_timeline(struct backup_cmd *c, const struct backup_timeline_inf
     buf_printf(out, "timeline %" PRIu32 " (%s)\n", info->timeline.number, name);
     if (info->has_origin && info->origin.parent.number != 0) {
         backup_timeline_name(&info->origin.parent, name);
-        buf_printf(out, "  parent       %s at revision %" PRId64 "\n", name, info->origin.revision);
+        buf_printf(out, "  parent       %s", name);
+        if (info->origin.revision != 0) {
+            buf_printf(out, " at revision %" PRId64, info->origin.revision);
+        }
+        buf_append_byte(out, '\n');
     }
     for (size_t i = 0; i < l.base_count; i++) {
         const struct backup_base *base = &l.bases[i].name;

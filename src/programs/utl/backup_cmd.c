@@ -214,23 +214,11 @@ int backup_cmd_fetch_point(struct backup_cmd *c, const char *path, struct backup
     int err = backup_target_parse(cli_cstr(c->ctx, cli_text(c->ctx, "to")), &target, c->error);
     if (err != 0) {
         buf_append_cstr(c->error, ", or a relative time such as -10m");
-    }
-    err = err != 0 ? err : backup_cmd_choose_timeline(c);
-    if (err != 0) {
         return err;
     }
-    if (cli_number(c->ctx, "timeline") == 0) {
-        err = backup_timeline_for_target(c->timelines, c->timeline_count, target, &c->chosen,
-                                         c->error);
-    }
-    if (err == 0) {
-        err = backup_fetch_point(&c->fetch, c->timelines[c->chosen].timeline, target, path, out,
-                                 c->error);
-    }
-    if (err == ERR_NOT_FOUND) {
-        backup_timeline_suggest(c->timelines, c->timeline_count, c->chosen, target, NULL, c->error);
-    }
-    return err;
+    return backup_fetch_target(&c->fetch, c->timelines, c->timeline_count,
+                               (uint32_t)cli_number(c->ctx, "timeline"), target, path, &c->chosen,
+                               out, c->error);
 }
 
 void backup_cmd_print_point(struct backup_cmd *c, const struct backup_point *p, const char *where)

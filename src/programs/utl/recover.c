@@ -510,7 +510,10 @@ static int recover(struct recover *r)
     int err = output_path_check(r);
     err = err != 0 ? err : work_dir_acquire(r, buf_cstr(&dir), &lock_file);
     if (err == 0) {
-        err = utl_member_copy(r->u->env, &r->paths, buf_cstr(&dir), r->member.log_bytes, r->error);
+        err = offline_member_copy(r->u->env, &r->paths, buf_cstr(&dir), r->member.log_bytes,
+                                  os_file_clone, r->error);
+        buf_append_cstr(r->error,
+                        err == ERR_NO_SPACE ? ". Choose an output file on another disk" : "");
         err = err != 0 ? err : wal_apply(r, buf_cstr(&dir));
         err = err != 0 ? err : snapshot_create(r, buf_cstr(&dir));
         if (env_remove_all(r->u->env->disk, buf_cstr(&dir)) != 0) {

@@ -3,23 +3,35 @@
 
 #include "base/gocompat.h"
 
-struct slice member_settings_find(struct slice text, const char *variable)
+bool member_settings_next(struct slice *text, struct slice *out_name, struct slice *out_value)
 {
-    struct slice value = SLICE_NULL;
-    while (text.len > 0) {
-        const uint8_t *end = memchr(text.data, '\n', text.len);
-        size_t len = end == NULL ? text.len : (size_t)(end - text.data) + 1;
-        struct slice line = gocompat_trim(slice_make(text.data, len));
-        text = slice_skip(text, len);
-        if (!slice_has_prefix(line, slice_cstr(variable))) {
-            continue;
-        }
-        line = gocompat_trim(slice_skip(line, strlen(variable)));
-        if (slice_has_prefix(line, SLICE_LIT("="))) {
-            struct slice v = gocompat_trim(slice_skip(line, 1));
-            bool is_quoted = v.len >= 2 && (v.data[0] == '"' || v.data[0] == '\'');
-            value = is_quoted ? slice_make(v.data + 1, v.len - 2) : v;
+    while (text->len > 0) {
+        const uint8_t *end = memchr(text->data, '\n', text->len);
+        struct slice line =
+            slice_make(text->data, end == NULL ? text->len : (size_t)(end - text->data) + 1);
+        const uint8_t *equals = memchr(line.data, '=', line.len);
+        size_t name_len = equals == NULL ? 0 : (size_t)(equals - line.data);
+        *text = slice_skip(*text, line.len);
+        *out_name = gocompat_trim(slice_make(line.data, name_len));
+        if (out_name->len > 0 && out_name->data[0] != '#' && out_name->data[0] != ';') {
+            *out_value = gocompat_trim(slice_skip(line, name_len + 1));
+            return true;
         }
     }
-    return value;
+    return false;
+}
+
+struct slice member_settings_unquote(struct slice v)
+{
+    bool is_quoted = v.len >= 2 && (v.data[0] == '"' || v.data[0] == '\'');
+    return is_quoted ? slice_make(v.data + 1, v.len - 2) : v;
+}
+
+struct slice member_settings_find(struct slice text, const char *variable)
+{
+    struct slice found = SLICE_NULL;
+    for (struct slice name, value; member_settings_next(&text, &name, &value);) {
+        found = slice_equal_cstr(name, variable) ? value : found;
+    }
+    return member_settings_unquote(found);
 }

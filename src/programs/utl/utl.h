@@ -81,10 +81,4 @@ MUST_USE int utl_db_open(struct env *env, const char *path, bool is_read_only,
  * removed. */
 MUST_USE int utl_db_append_checksum(struct env *env, const char *path, struct buf *error);
 
-/* Copies the files that a stopped member needs to start into the data directory `to`, with the WAL
- * inside it. Uses reflinks where the file system supports them. Otherwise returns ERR_NO_SPACE
- * unless the files and `extra_bytes` fit. */
-MUST_USE int utl_member_copy(struct env *env, const struct offline_member_dirs *from,
-                             const char *to, uint64_t extra_bytes, struct buf *error);
-
 #endif

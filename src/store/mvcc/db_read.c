@@ -298,7 +298,9 @@ int mvcc_file_status(struct bolt_tx *tx, struct mvcc_file_status *out)
     int64_t last_main = 0;
     err = rebuild_from(&x, &records, false, &last_main);
     if (err == 0) {
-        *out = (struct mvcc_file_status){w.crc, last_main, x.tree.live.count, w.pairs};
+        struct keystate ignored;
+        *out = (struct mvcc_file_status){w.crc, last_main, x.tree.live.count, w.pairs,
+                                         keyindex_get(&x, SLICE_LIT(""), last_main, &ignored)};
     }
     keyindex_deinit(&x);
     mvcc_tx_source_close(src);

@@ -100,6 +100,7 @@ struct mvcc_file_status {
     int64_t revision;
     uint64_t key_count;  /* live keys; reported by etcd 3.6 and later */
     uint64_t pair_count; /* entries in all buckets; reported by etcd 3.5 */
+    bool has_empty_key;  /* key_count includes the record of a revision bump, as in etcd */
 };
 /* Scans the whole file and computes its snapshot status. Returns 0, a read error, or ERR_CORRUPT or
  * ERR_MALFORMED for an invalid record. */

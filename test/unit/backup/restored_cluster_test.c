@@ -204,9 +204,9 @@ static void listings_use_the_timeout_of_the_fetch(void **state)
     int64_t highest;
     fixture_open(&b, 1);
     sim_bucket_faults_set(b.bucket, &slow);
-    assert_int_equal(backup_reservation_highest(&b.fetch, &highest, &error), 0);
+    assert_int_equal(backup_reservation_highest(&b.fetch, NULL, &highest, &error), 0);
     b.fetch.call.timeout_ms = 1000;
-    assert_int_equal(backup_reservation_highest(&b.fetch, &highest, &error), ERR_NET);
+    assert_int_equal(backup_reservation_highest(&b.fetch, NULL, &highest, &error), ERR_NET);
     assert_int_equal(backup_fetch_timelines(&b.fetch, &timelines, &count, &error), ERR_NET);
     assert_int_equal(
         backup_fetch_list(&b.fetch, (struct backup_timeline){1, 7}, latest, &list, &error),

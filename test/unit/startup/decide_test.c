@@ -11,6 +11,7 @@
 #include <cmocka.h>
 
 #include "script.h"
+#include "startup/coordinator_decide.h"
 #include "startup/decide.h"
 
 /* ---- the golden script ---- */
@@ -21,6 +22,9 @@ static const char *const actions[] = {
     [STARTUP_RESYNC] = "resync",
     [STARTUP_AWAIT_DATA] = "wait for up to five minutes",
     [STARTUP_SET_ASIDE] = "move its data aside, and decide as for an empty machine",
+    [STARTUP_UPDATE_MARKER] = "write or remove its marker",
+    [STARTUP_LEAVE_OLD_CLUSTER] = "move its data aside",
+    [STARTUP_INSTALL_RESTORE] = "move its data aside, and install the restored member",
     [STARTUP_OPEN_STANDBY] = "start as a standby",
     [STARTUP_SEED] = "seed",
     [STARTUP_CREATE] = "create, after etcd's checks",
@@ -58,6 +62,8 @@ static void on_decide(void *is_listed, const struct script_cmd *cmd, struct buf 
                                                    .peer_urls = "http://m1:2380",
                                                    .data_dir = "DIR",
                                                    .stored = "STORED",
+                                                   .restore_id = "ID",
+                                                   .coordinator = "m2",
                                                    .other_list = "LIST",
                                                    .repo_url = "REPOSITORY",
                                                    .repo_detail = "DETAIL",
@@ -70,6 +76,8 @@ static void on_decide(void *is_listed, const struct script_cmd *cmd, struct buf 
         .mode = choice(cmd, "restore", "refuse none latest"),
         .has_join_list = script_has(cmd, "join"),
         .is_existing_cluster = script_has(cmd, "join") || script_has(cmd, "existing"),
+        .marker = choice(cmd, "marker", "none held committed"),
+        .is_marker_outdated = script_has(cmd, "outdated"),
         .is_data_arriving = script_has(cmd, "arriving"),
         .has_other_list = script_has(cmd, "other-list"),
         .identity = choice(cmd, "identity", "unknown own other-entry moved unlisted removed"),
@@ -104,7 +112,7 @@ static void on_command(void *arg, const struct script_cmd *cmd, struct buf *out)
     static const struct script_command table[] = {
         {"decide", 0,
          "arriving other-list identity restore join existing no-repository standby-of disk "
-         "database "
+         "database marker outdated "
          "no-resync bootstrap-plan "
          "other-settings failed plan-running repo peers standing named requested opposed",
          on_decide},
@@ -140,6 +148,9 @@ static const char *violation_without_data(const struct startup_facts *f, enum st
     }
     if (f->has_other_list && !f->has_standby_source) {
         return action == STARTUP_REFUSE ? NULL : "it follows one of two different lists";
+    }
+    if (f->is_marker_outdated && !f->has_standby_source) {
+        return action == STARTUP_UPDATE_MARKER ? NULL : "it ignores a restore";
     }
     switch ((int)action) {
     case STARTUP_CREATE:
@@ -216,6 +227,25 @@ static const char *violation_with_data(const struct startup_facts *f, enum start
     }
 }
 
+static const char *violation_with_marker(const struct startup_facts *f, enum startup_action action)
+{
+    bool is_running = f->is_observed && f->peers == STARTUP_PEERS_RUNNING;
+    switch ((int)action) {
+    case STARTUP_INSTALL_RESTORE:
+        return f->marker == STARTUP_MARKED_COMMITTED ? NULL : "it installs before the commit";
+    case STARTUP_LEAVE_OLD_CLUSTER:
+        return is_running ? NULL : "it moves data before the restored cluster runs";
+    case STARTUP_REQUEST_ADMISSION:
+        return is_running && !startup_has_data(f->state) ? NULL : "it joins with old data";
+    case STARTUP_REFUSE: return f->has_join_list ? "it exits although the restore needs it" : NULL;
+    case STARTUP_OBSERVE: return f->is_observed ? "it observes for ever" : NULL;
+    case STARTUP_UPDATE_MARKER:
+        return f->is_marker_outdated ? NULL : "it changes its marker on its own";
+    case STARTUP_WAIT: return is_running ? "it does not join the restored cluster" : NULL;
+    default: return "it votes, serves, bootstraps or restores";
+    }
+}
+
 /* Takes one digit with `count` values from the number *n. */
 static unsigned digit(uint32_t *n, unsigned count)
 {
@@ -231,10 +261,11 @@ static bool local_facts_set(uint32_t n, struct startup_facts *f)
     f->state = digit(&n, STARTUP_DATABASE_ONLY + 1);
     f->database = digit(&n, STARTUP_DATABASE_UNUSABLE + 1);
     f->identity = digit(&n, STARTUP_IDENTITY_REMOVED + 1);
-    bool *flags[] = {&f->is_data_arriving,    &f->has_other_list,  &f->has_join_list,
-                     &f->is_existing_cluster, &f->has_repository,  &f->has_standby_source,
-                     &f->may_resync,          &f->is_standby_open, &f->is_bootstrap_plan,
-                     &f->is_plan_current,     &f->has_failed};
+    f->marker = digit(&n, STARTUP_MARKED_COMMITTED + 1);
+    bool *flags[] = {&f->is_marker_outdated, &f->is_data_arriving,    &f->has_other_list,
+                     &f->has_join_list,      &f->is_existing_cluster, &f->has_repository,
+                     &f->has_standby_source, &f->may_resync,          &f->is_standby_open,
+                     &f->is_bootstrap_plan,  &f->is_plan_current,     &f->has_failed};
     for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
         *flags[i] = digit(&n, 2);
     }
@@ -254,10 +285,15 @@ static bool observed_facts_set(uint32_t n, struct startup_facts *f)
     return n == 0;
 }
 
-/* --join implies an existing cluster, and the facts about a member's files need such files. */
+/* --join implies an existing cluster, and the facts about a member's files need such files. A marked
+ * machine does not identify its data, and an unmarked one with data does not poll. */
 static bool is_possible(const struct startup_facts *f)
 {
     bool is_identified = f->identity != STARTUP_IDENTITY_UNKNOWN || f->is_data_arriving;
+    if (f->marker != STARTUP_UNMARKED ? is_identified || f->database != STARTUP_DATABASE_UNTRIED
+                                      : f->is_marker_outdated && startup_has_data(f->state)) {
+        return false;
+    }
     return (f->has_join_list ? f->is_existing_cluster : !is_identified && !f->has_other_list) &&
            (startup_has_data(f->state) ||
             (!is_identified && f->database == STARTUP_DATABASE_UNTRIED));
@@ -272,9 +308,10 @@ static void invariants_hold_for_all_inputs(void **state)
         for (uint32_t observed = 0; is_possible(&f) && observed_facts_set(observed, &f);
              observed++, count++) {
             enum startup_row row = startup_decide(&f);
-            const char *violation = startup_has_data(f.state)
-                                        ? violation_with_data(&f, startup_action_of(row))
-                                        : violation_without_data(&f, startup_action_of(row));
+            const char *violation =
+                f.marker != STARTUP_UNMARKED ? violation_with_marker(&f, startup_action_of(row))
+                : startup_has_data(f.state)  ? violation_with_data(&f, startup_action_of(row))
+                                             : violation_without_data(&f, startup_action_of(row));
             if (violation != NULL) {
                 fail_msg("inputs %u and %u, row %d: %s", local, observed, row + 1, violation);
             }
@@ -283,11 +320,37 @@ static void invariants_hold_for_all_inputs(void **state)
     print_message("%llu inputs\n", (unsigned long long)count);
 }
 
+static void the_coordinator_changes_nothing_unasked_and_commits_last(void **state)
+{
+    (void)state;
+    struct coordinator_facts f;
+    bool *needed[] = {&f.is_observed,    &f.is_verified, &f.is_confirmed, &f.is_marker_current,
+                      &f.are_all_marked, &f.is_resolved, &f.is_staged,    &f.is_revision_recorded};
+    bool *obstacles[] = {&f.has_competitor, &f.is_excluded_serving, &f.excludes_quorum,
+                         &f.is_revision_too_low, &f.lacks_newest_data};
+    assert_int_equal(ARRAY_LEN(needed) + ARRAY_LEN(obstacles), sizeof(f));
+    for (uint32_t input = 0; input < 1U << sizeof(f); input++) {
+        uint32_t n = input;
+        for (size_t i = 0; i < ARRAY_LEN(needed); i++) {
+            *needed[i] = !digit(&n, 2);
+        }
+        for (size_t i = 0; i < ARRAY_LEN(obstacles); i++) {
+            *obstacles[i] = digit(&n, 2);
+        }
+        enum coordinator_step step = coordinator_decide(&f);
+        assert_int_equal(step == COORDINATOR_COMMIT, input == 0);
+        assert_true(step < COORDINATOR_MARK ||
+                    (f.is_verified && f.is_confirmed && !f.has_competitor && !f.excludes_quorum));
+        assert_true(step < COORDINATOR_RESOLVE || f.are_all_marked);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_script_lists_every_row),
         cmocka_unit_test(invariants_hold_for_all_inputs),
+        cmocka_unit_test(the_coordinator_changes_nothing_unasked_and_commits_last),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -106,6 +106,13 @@ MUST_USE int backup_fetch_point(struct backup_fetch *f, struct backup_timeline t
                                 struct backup_target target, const char *path,
                                 struct backup_point *out, struct buf *error);
 
+/* Calls backup_fetch_point on the timeline `number`, or on the one that holds `target` if that is 0.
+ * Sets *out_chosen to its index. Errors recommend the flag --timeline. */
+MUST_USE int backup_fetch_target(struct backup_fetch *f,
+                                 const struct backup_timeline_info *timelines, size_t count,
+                                 uint32_t number, struct backup_target target, const char *path,
+                                 size_t *out_chosen, struct backup_point *out, struct buf *error);
+
 /* ---- the history of a key or a prefix ---- */
 
 struct backup_key_query {

@@ -575,3 +575,22 @@ int backup_fetch_point(struct backup_fetch *f, struct backup_timeline timeline,
     ensure(target.kind != BACKUP_TO_REVISION || out->revision == target.at);
     return 0;
 }
+
+int backup_fetch_target(struct backup_fetch *f, const struct backup_timeline_info *timelines,
+                        size_t count, uint32_t number, struct backup_target target,
+                        const char *path, size_t *out_chosen, struct backup_point *out,
+                        struct buf *error)
+{
+    int err = backup_timeline_choose(timelines, count, number, out_chosen, error);
+    if (err != 0) {
+        return err;
+    }
+    err = number != 0 ? 0 : backup_timeline_for_target(timelines, count, target, out_chosen, error);
+    err = err != 0
+              ? err
+              : backup_fetch_point(f, timelines[*out_chosen].timeline, target, path, out, error);
+    if (err == ERR_NOT_FOUND) {
+        backup_timeline_suggest(timelines, count, *out_chosen, target, NULL, error);
+    }
+    return err;
+}

@@ -135,11 +135,19 @@ static void member_name(const struct backup_reservation *r, char out[BACKUP_NAME
                    r->start_revision, fnv1a64(r->member, strlen(r->member)));
 }
 
+static bool is_of_member(const char *name, int64_t start_revision, const char *member)
+{
+    char expected[BACKUP_NAME_BYTES];
+    member_name(&(struct backup_reservation){.start_revision = start_revision, .member = member},
+                expected);
+    return strcmp(name, expected) == 0;
+}
+
 /* A member's object counts as well, in case the cluster's object was deleted. */
 static bool highest_visit(void *arg, const char *name)
 {
     const size_t prefix = strlen(BACKUP_RESERVATION_PREFIX);
-    int64_t *highest = arg;
+    struct backup_reservation *highest = arg;
     uint64_t start_revision;
     if (strncmp(name, BACKUP_RESERVATION_PREFIX, prefix) != 0) {
         return false;
@@ -147,19 +155,21 @@ static bool highest_visit(void *arg, const char *name)
     if (strlen(name) >= prefix + REVISION_DIGITS &&
         gocompat_parse_uint(slice_make(name + prefix, REVISION_DIGITS), 10, 64, &start_revision) ==
             0 &&
-        start_revision <= (uint64_t)BACKUP_REV_MAX && (int64_t)start_revision > *highest) {
-        *highest = (int64_t)start_revision;
+        start_revision <= (uint64_t)BACKUP_REV_MAX &&
+        (int64_t)start_revision > highest->start_revision &&
+        (highest->member == NULL || is_of_member(name, (int64_t)start_revision, highest->member))) {
+        highest->start_revision = (int64_t)start_revision;
     }
     return true;
 }
 
-int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_start_revision,
-                               struct buf *error)
+int backup_reservation_highest(const struct backup_fetch *f, const char *member,
+                               int64_t *out_start_revision, struct buf *error)
 {
-    int64_t highest = 0;
+    struct backup_reservation highest = {.member = member};
     int err = objects_visit(f, BACKUP_RESERVATION_PREFIX, highest_visit, &highest, error);
     if (err == 0) {
-        *out_start_revision = highest;
+        *out_start_revision = highest.start_revision;
     }
     return err;
 }
@@ -229,12 +239,14 @@ int backup_reservation_claim(const struct backup_fetch *f, const struct backup_r
     return request_end(&q, err, error);
 }
 
-void backup_reservation_release(const struct backup_fetch *f, const struct backup_reservation *r)
+bool backup_reservation_release(const struct backup_fetch *f, const struct backup_reservation *r)
 {
     struct request q = {.f = f};
     char name[BACKUP_NAME_BYTES];
     member_name(r, name);
     /* No retry: a delayed duplicate could remove the claim of the next attempt. */
     request_once(&q, VERB_REMOVE, name, NULL);
+    bool is_released = q.call.err == 0 || q.call.err == ERR_NOT_FOUND;
     objstore_call_deinit(&q.call);
+    return is_released;
 }

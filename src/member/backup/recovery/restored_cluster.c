@@ -163,7 +163,7 @@ int backup_restored_reserve(const struct backup_fetch *f, const struct backup_re
     int64_t reserved;
     *out = (struct backup_restored_cluster){0};
     claim->member = spec->name;
-    int err = backup_reservation_highest(f, &reserved, error);
+    int err = backup_reservation_highest(f, NULL, &reserved, error);
     if (err != 0) {
         return err;
     }

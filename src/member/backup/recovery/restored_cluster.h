@@ -24,6 +24,8 @@
 /* ---- reservations ---- */
 
 #define BACKUP_RESERVATION_PREFIX "restore-"
+/* The member that `cairnctl restore` reserves. No entry of --join has this name. */
+#define BACKUP_RESERVATION_MANUAL "cairnctl restore"
 
 /* A restore's claim on a start revision and a member, stored in the repository. The first writer
  * wins: a start revision belongs to one cluster ID, and each member of that cluster is restored
@@ -39,9 +41,9 @@ struct backup_reservation {
 void backup_reservation_name(int64_t start_revision, char out[BACKUP_NAME_BYTES]);
 
 /* Sets *out_start_revision to the highest reserved start revision, or 0 if there is no
- * reservation. */
-MUST_USE int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_start_revision,
-                                        struct buf *error);
+ * reservation. Unless `member` is NULL, only reservations of that member count. */
+MUST_USE int backup_reservation_highest(const struct backup_fetch *f, const char *member,
+                                        int64_t *out_start_revision, struct buf *error);
 
 /* Checks write access by creating an empty object named after `random` and removing it again. */
 MUST_USE int backup_reservation_probe(const struct backup_fetch *f, uint64_t random,
@@ -54,8 +56,9 @@ MUST_USE int backup_reservation_claim(const struct backup_fetch *f,
                                       const struct backup_reservation *r, struct buf *error);
 
 /* Releases the member of a successful claim whose data directory was never completed, so that a
- * retry joins the same cluster.  Best effort: without it, the retry creates a new cluster ID. */
-void backup_reservation_release(const struct backup_fetch *f, const struct backup_reservation *r);
+ * retry joins the same cluster.  Best effort: without it, the retry creates a new cluster ID.
+ * Returns true if the member is no longer reserved. */
+bool backup_reservation_release(const struct backup_fetch *f, const struct backup_reservation *r);
 
 /* Appends to out_name the first object, valid or not, that shows that the repository is in use.
  * Ignores `about` and `probe`, which members write before their cluster has a quorum. */

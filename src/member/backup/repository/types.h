@@ -52,7 +52,7 @@ bool backup_timeline_parse(const char *name, struct backup_timeline *out);
 /* Where a timeline comes from; stored as its `origin` object. */
 struct backup_origin {
     struct backup_timeline parent; /* number 0: none */
-    int64_t revision;              /* last revision that is shared with the parent */
+    int64_t revision;              /* last revision that is shared with the parent; 0: unknown */
     int64_t start_revision;        /* first revision after a restore; 0: no revision bump */
     int64_t time_s;                /* start, by the repository's clock; 0: unknown */
     uint64_t member_id;            /* the member that wrote the object */

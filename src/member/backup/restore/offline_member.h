@@ -46,4 +46,13 @@ const char *offline_member_name(const struct offline_member *s);
 /* Returns the path of the WAL directory. The caller frees it. */
 char *offline_member_wal_dir(const struct offline_member_dirs *dirs);
 
+/* Makes `to` a copy-on-write clone of `from`, like os_file_clone. */
+typedef int offline_clone_fn(struct env_file *from, struct env_file *to);
+/* Copies the files that a stopped member needs to start into the data directory `to`, with the WAL
+ * inside it. Tries `clone` first, unless it is NULL. Otherwise returns ERR_NO_SPACE unless the files
+ * and `extra_bytes` fit. */
+MUST_USE int offline_member_copy(struct env *env, const struct offline_member_dirs *from,
+                                 const char *to, uint64_t extra_bytes, offline_clone_fn *clone,
+                                 struct buf *error);
+
 #endif

@@ -134,7 +134,8 @@ static int copy_open(struct copy *c)
     struct env_disk *disk = r->conf->disk;
     uint64_t size;
     size_t n;
-    int err = disk->ops->open(disk, r->conf->file, ENV_OPEN_READ, 0, &c->from);
+    int err =
+        c->from != NULL ? 0 : disk->ops->open(disk, r->conf->file, ENV_OPEN_READ, 0, &c->from);
     if (err != 0) {
         return fail_os(r, err, "open", r->conf->file);
     }
@@ -215,9 +216,10 @@ static int copy_check(struct copy *c)
     return ERR_CHECKSUM;
 }
 
-static int copy_db(struct restore *r)
+/* `from` is conf->file if the caller has opened it, and otherwise NULL. */
+static int copy_db(struct restore *r, struct env_file *from)
 {
-    struct copy c = {.r = r};
+    struct copy c = {.r = r, .from = from};
     int err = copy_open(&c);
     err = err != 0 ? err : copy_bytes(&c);
     err = err != 0 ? err : copy_check(&c);
@@ -225,7 +227,7 @@ static int copy_db(struct restore *r)
         err = c.to->ops->sync(c.to);
         err = err == 0 ? 0 : fail_os(r, err, "fsync", r->dir.tmp_db_path);
     }
-    if (c.from != NULL) {
+    if (c.from != from) {
         c.from->ops->close(c.from);
     }
     if (c.to != NULL) {
@@ -243,7 +245,19 @@ static int move_or_copy_db(struct restore *r)
             return err;
         }
     }
-    return copy_db(r);
+    return copy_db(r, NULL);
+}
+
+int restore_snapshot_copy(struct restore_conf conf, struct env_file *from, const char *to,
+                          struct buf *error)
+{
+    struct restore r = {.conf = &conf,
+                        .error = error,
+                        .dir = {.append_errno = conf.append_errno, .tmp_db_path = mem_strdup(to)}};
+    conf.moves_file = true; /* no data directory is reserved */
+    int err = copy_db(&r, from);
+    mem_free(r.dir.tmp_db_path);
+    return err;
 }
 
 /* ---- rewriting the database ---- */

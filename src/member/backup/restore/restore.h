@@ -49,4 +49,10 @@ struct restore_conf restore_conf_make(struct env_disk *disk,
  * ERR_*. Safe against a crash at any point (target_dir.h). Thread: any; blocks on the disk. */
 MUST_USE int restore_snapshot(const struct restore_conf *conf, struct buf *error);
 
+/* Only copies the database of the snapshot conf.file, which is open as `from`, to the new file `to`.
+ * Returns ERR_CHECKSUM if its hash is wrong or missing, ERR_INVALID if it is too short for one, or
+ * a disk error. The caller removes `to` after a failure. */
+MUST_USE int restore_snapshot_copy(struct restore_conf conf, struct env_file *from, const char *to,
+                                   struct buf *error);
+
 #endif

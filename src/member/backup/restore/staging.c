@@ -25,7 +25,7 @@ struct paths {
 
 static void paths_init(struct paths *p, const struct restore_staging *b)
 {
-    p->top = env_path_join(b->data_dir, RESTORE_STAGING_DIR);
+    p->top = env_path_join(b->data_dir, b->name != NULL ? b->name : RESTORE_STAGING_DIR);
     p->plan = env_path_join(p->top, "plan");
     p->point = env_path_join(p->top, "point.db");
     p->staged = env_path_join(p->top, "made");
@@ -124,9 +124,7 @@ static int check_entry_name(void *arg, const char *name)
             return 0;
         }
     }
-    buf_printf(error,
-               "unexpected file %s in %s, the staging directory for restores. Move it elsewhere",
-               name, RESTORE_STAGING_DIR);
+    buf_printf(error, "unexpected file %s", name);
     return ERR_EXISTS;
 }
 
@@ -144,6 +142,9 @@ int restore_staging_clear(const struct restore_staging *b, struct buf *error)
             err = err == 0 ? disk->ops->sync_dir(disk, p.top) : err;
             err = err == 0 ? env_remove_all(disk, p.top) : err;
             err = err == 0 ? 0 : fail(b, error, err, "remove", p.top);
+        } else if (err == ERR_EXISTS) {
+            buf_printf(error, " in %s, the staging directory for restores. Move it elsewhere",
+                       p.top);
         }
     }
     paths_deinit(&p);
@@ -212,7 +213,11 @@ int restore_staging_build(const struct restore_staging *b, const struct restore_
 
 char *restore_staging_data_dir(const struct restore_staging *b)
 {
-    return env_path_join(b->data_dir, RESTORE_STAGING_DIR "/made");
+    struct paths p;
+    paths_init(&p, b);
+    char *dir = mem_strdup(p.staged);
+    paths_deinit(&p);
+    return dir;
 }
 
 int restore_staging_write_plan(const struct restore_staging *b, struct slice plan,

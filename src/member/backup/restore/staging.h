@@ -39,6 +39,7 @@ struct restore_staging {
     const char *data_dir;
     const char *wal_dir; /* "": inside the data directory */
     bool keeps_member;   /* begin leaves `member` alone; the caller moves it before install */
+    const char *name;    /* of the staging directory; NULL: RESTORE_STAGING_DIR */
 };
 
 /* Returns true if a complete member is staged, and appends its plan to *plan. */

@@ -6,13 +6,13 @@
 #include "base/gocompat.h"
 #include "base/log.h"
 #include "env/data_dir.h"
-#include "utl/utl.h"
-#include "os/os.h"
+#include "backup/restore/offline_member.h"
 
 enum { DIR_MODE = 0700, FILE_MODE = 0600, PROGRESS_MS = 2000 };
 
 struct member_copy {
     struct env *env;
+    offline_clone_fn *clone;
     struct buf *error;
     struct strv from; /* source paths; `to` has the destination at the same index */
     struct strv to;
@@ -28,7 +28,7 @@ struct member_copy {
 static int fail(struct member_copy *c, int err, const char *what, const char *path)
 {
     buf_printf(c->error, "cannot %s %s: ", what, path);
-    os_append_errno(c->error);
+    env_disk_error(c->env->disk, c->error);
     return err;
 }
 
@@ -85,8 +85,10 @@ static int free_space_check(struct member_copy *c, const char *path)
 {
     uint64_t needed = c->bytes - c->done + c->extra_bytes;
     uint64_t free_bytes;
+    struct env_disk *disk = c->env->disk;
     c->is_space_checked = true;
-    if (os_disk_free(path, &free_bytes) != 0 || free_bytes >= needed) {
+    if (disk->ops->free_space == NULL || disk->ops->free_space(disk, path, &free_bytes) != 0 ||
+        free_bytes >= needed) {
         return 0; /* if the free space is unknown, a write fails later */
     }
     char *dir = env_path_dir(path);
@@ -95,7 +97,7 @@ static int free_space_check(struct member_copy *c, const char *path)
     gocompat_size(c->error, needed);
     buf_printf(c->error, " in %s, but only ", dir);
     gocompat_size(c->error, free_bytes);
-    buf_append_cstr(c->error, " are free. Choose an output file on another disk");
+    buf_append_cstr(c->error, " are free");
     mem_free(dir);
     return ERR_NO_SPACE;
 }
@@ -116,7 +118,7 @@ static int bytes_copy(struct member_copy *c, struct env_file *from, struct env_f
                       const char *path)
 {
     uint64_t size;
-    if (os_file_clone(from, to) == 0) {
+    if (c->clone != NULL && c->clone(from, to) == 0) {
         int err = from->ops->size(from, &size);
         c->done += err == 0 ? size : 0;
         return err;
@@ -145,10 +147,11 @@ static int file_copy(struct member_copy *c, const char *from_path, const char *t
     return err != 0 && c->error->len == 0 ? fail(c, err, "write", to_path) : err;
 }
 
-int utl_member_copy(struct env *env, const struct offline_member_dirs *from, const char *to,
-                    uint64_t extra_bytes, struct buf *error)
+int offline_member_copy(struct env *env, const struct offline_member_dirs *from, const char *to,
+                        uint64_t extra_bytes, offline_clone_fn *clone, struct buf *error)
 {
     struct member_copy c = {.env = env,
+                            .clone = clone,
                             .error = error,
                             .extra_bytes = extra_bytes,
                             .progress_log_ms = env_mono_ms(env)};

@@ -1,0 +1,551 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The coordinator of `cairnctl restore`. Each iteration collects the facts, asks coordinator_decide
+ * and performs one step, until the commit. The machine's server then installs the staged member.
+ *
+ * Invariant: the marker is the only state that outlives the command before the commit. A repeated
+ * command keeps the ID, and verifies its source and asks again.
+ */
+#include <inttypes.h>
+
+#include "backup/recovery/restored_cluster.h"
+#include "membership/initial_cluster.h"
+#include "startup/manual_restore_internal.h"
+
+enum { TIMELINE_WAIT_MS = 20000, TIMELINE_POLL_MS = 1000, SILENCE_MS = 5000 };
+
+/* ---- facts ---- */
+
+static bool is_excluded(const struct manual_restore *m, const struct startup_peer *p)
+{
+    return manual_is_excluded(m, p->name, p->urls.items[0]);
+}
+
+static uint64_t higher(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* Returns the highest revision of any machine's data. */
+static uint64_t machines_revision(const struct startup *st)
+{
+    uint64_t highest = 0;
+    for (size_t i = 0; i < st->peer_count; i++) {
+        highest = higher(highest, st->peers[i].status.position.revision);
+    }
+    return highest;
+}
+
+/* Returns the lowest start revision that is safely above all that clients may have seen. */
+static uint64_t start_revision_min(const struct manual_restore *m)
+{
+    const struct startup *st = m->st;
+    uint64_t highest = higher(machines_revision(st), (uint64_t)m->point.revision);
+    for (size_t i = 0; i < st->peer_count; i++) {
+        const struct restore_markers *list = &st->peers[i].markers;
+        for (const struct restore_marker *e = list->items; e < list->items + list->count; e++) {
+            bool may_have_served =
+                e->cluster_id != m->marker.cluster_id && e->phase != RESTORE_CANCELED;
+            highest = higher(highest, may_have_served ? e->start_revision : 0);
+        }
+    }
+    return higher((uint64_t)backup_bump_revision((int64_t)highest),
+                  (uint64_t)st->min_start_revision);
+}
+
+/* Returns true if the coordinator of `other` may still commit it. Silence is no permission. */
+static bool is_active(const struct manual_restore *m, const struct restore_marker *other)
+{
+    if (strcmp(other->coordinator, m->st->member->name) == 0) {
+        return false; /* this command would have resumed it */
+    }
+    for (size_t i = 1; i < m->st->peer_count; i++) {
+        const struct startup_peer *p = &m->st->peers[i];
+        if (strcmp(p->name, other->coordinator) == 0) {
+            return p->status.name.len > 0
+                       ? startup_marker_of_coordinator(p).cluster_id == other->cluster_id
+                       : !is_excluded(m, p);
+        }
+    }
+    return !strv_contains(&m->without, other->coordinator);
+}
+
+static void other_marker_assess(struct manual_restore *m, struct restore_marker other)
+{
+    if (other.cluster_id == 0 || other.cluster_id == m->marker.cluster_id) {
+        return;
+    }
+    if (!is_active(m, &other)) {
+        m->marker.supersedes = other.cluster_id;
+        return;
+    }
+    m->facts.has_competitor = true;
+    buf_clear(&m->refusal);
+    buf_printf(
+        &m->refusal,
+        "%s coordinates another restore, %" PRIx64
+        ". Complete it, or run `cairnctl restore --cancel` there. If %s is lost, add --without=%s",
+        other.coordinator, other.cluster_id, other.coordinator, other.coordinator);
+}
+
+/* `voters` has the format of --initial-cluster. */
+static bool excludes_quorum_of(const struct manual_restore *m, struct slice voters)
+{
+    struct initial_cluster ic = {0};
+    struct buf text = BUF_INIT;
+    size_t excluded = 0;
+    buf_append_slice(&text, voters);
+    int err = initial_cluster_parse(buf_cstr(&text), &ic, NULL);
+    for (size_t i = 0; err == 0 && i < ic.count; i++) {
+        excluded += ic.items[i].urls.count > 0 &&
+                    manual_is_excluded(m, ic.items[i].name, ic.items[i].urls.items[0]);
+    }
+    bool is_quorum = excluded > ic.count / 2;
+    initial_cluster_deinit(&ic);
+    buf_deinit(&text);
+    return is_quorum;
+}
+
+static void machine_assess(struct manual_restore *m, const struct startup_peer *p)
+{
+    struct coordinator_facts *f = &m->facts;
+    const struct restore_marker held = restore_markers_current(&p->markers);
+    f->excludes_quorum |= excludes_quorum_of(m, p->status.voters);
+    if (p->state == BARRIER_PEER_MARKED) {
+        other_marker_assess(m, held);
+    }
+    if (!is_excluded(m, p)) {
+        f->are_all_marked &= manual_is_marked(m, p);
+        f->is_revision_recorded &= held.start_revision == m->marker.start_revision;
+    } else if (p->state == BARRIER_PEER_RUNNING) {
+        f->is_excluded_serving = true;
+        buf_clear(&m->refusal);
+        buf_printf(&m->refusal,
+                   "%s (%s) is in --without, but its member is running. Stop it, or remove it from "
+                   "--without",
+                   p->name, p->urls.items[0]);
+    }
+}
+
+static void facts_update(struct manual_restore *m)
+{
+    const struct startup *st = m->st;
+    struct coordinator_facts *f = &m->facts;
+    const struct restore_marker saved = restore_markers_current(&st->markers);
+    f->has_competitor = f->is_excluded_serving = false;
+    f->are_all_marked = f->is_revision_recorded = true;
+    f->excludes_quorum = excludes_quorum_of(m, slice_cstr(st->member->initial_cluster)) ||
+                         excludes_quorum_of(m, buf_slice(&m->backup_members));
+    if (saved.cluster_id != m->marker.cluster_id) {
+        other_marker_assess(m, st->marker);
+    }
+    for (size_t i = 0; i < st->peer_count; i++) {
+        machine_assess(m, &st->peers[i]);
+    }
+    f->excludes_quorum &= !m->is_quorum_confirmed;
+    f->is_marker_current = memcmp(&saved, &m->marker, sizeof(saved)) == 0;
+    uint64_t chosen =
+        f->is_staged ? m->marker.start_revision : (uint64_t)st->options.start_revision;
+    f->is_revision_too_low = chosen != 0 && chosen < start_revision_min(m);
+    if (f->is_revision_too_low) {
+        buf_clear(&m->refusal);
+        buf_printf(&m->refusal,
+                   "clients may have seen the revision %" PRIu64 ". Use --start-revision=%" PRIu64,
+                   chosen, start_revision_min(m));
+    }
+}
+
+/* ---- the repository ---- */
+
+/* Fails unless the administrator has chosen the start revision. */
+static int repository_failure(struct manual_restore *m, const char *verb, const char *cause)
+{
+    struct startup *st = m->st;
+    if (st->options.start_revision != 0) {
+        manual_print(m, "Warning: cannot %s the backup repository: %s.", verb, cause);
+        return 0;
+    }
+    buf_printf(st->error,
+               "cannot %s the backup repository: %s. It records the revisions that restores have "
+               "used. Fix the access, or add --start-revision=%" PRId64
+               "; choose a higher value if clients may have seen that revision",
+               verb, cause, backup_bump_revision((int64_t)start_revision_min(m)));
+    return ERR_IO;
+}
+
+static int repository_read(struct manual_restore *m)
+{
+    struct startup *st = m->st;
+    (void)startup_repository_refresh(st, true);
+    if (st->facts.repo != STARTUP_REPO_UNREACHABLE) {
+        return 0;
+    }
+    if (m->options->source == RESTORE_FROM_BACKUP) {
+        buf_printf(st->error, "cannot read the backup repository: %s", buf_cstr(&st->repo_detail));
+        return ERR_IO;
+    }
+    return repository_failure(m, "read", buf_cstr(&st->repo_detail));
+}
+
+/* Reserves the start revision. Until there is a staged member, it only checks that it could. */
+static int repository_write(struct manual_restore *m)
+{
+    struct startup *st = m->st;
+    const struct backup_reservation r = {(int64_t)m->marker.start_revision, m->marker.cluster_id,
+                                         BACKUP_RESERVATION_MANUAL, m->marker.seed};
+    struct buf cause = BUF_INIT;
+    if (st->fetch.store == NULL || st->facts.repo == STARTUP_REPO_UNREACHABLE) {
+        return 0;
+    }
+    int err = m->facts.is_staged ? backup_reservation_claim(&st->fetch, &r, &cause)
+                                 : backup_reservation_probe(&st->fetch, startup_random(st), &cause);
+    if (err == ERR_EXISTS) {
+        buf_append_slice(st->error, buf_slice(&cause));
+    } else if (err != 0) {
+        err = repository_failure(m, "write to", buf_cstr(&cause));
+    }
+    buf_deinit(&cause);
+    return err;
+}
+
+static void timeline_await(struct manual_restore *m)
+{
+    struct startup *st = m->st;
+    uint64_t end_ms = env_mono_ms(st->env) + TIMELINE_WAIT_MS;
+    while (startup_repository_refresh(st, true) && st->facts.repo != STARTUP_REPO_UNREACHABLE &&
+           env_mono_ms(st->env) < end_ms) {
+        const struct backup_timeline_info end = manual_backup_end(m);
+        if (end.timeline.cluster_id == m->marker.cluster_id && end.first_revision != 0) {
+            manual_print(m, "The backup continues on timeline %" PRIu32 ".", end.timeline.number);
+            return;
+        }
+        startup_pause(st, TIMELINE_POLL_MS);
+    }
+    manual_print(m, "Warning: the restored cluster has no complete backup yet. Check `cairnctl "
+                    "backup status`.");
+}
+
+/* ---- steps ---- */
+
+static int cluster_derive(const struct manual_restore *m, struct restore_new_cluster *out)
+{
+    const struct startup *st = m->st;
+    struct buf seed = BUF_INIT;
+    buf_printf(&seed, "manual %" PRIx64, m->marker.seed);
+    int err = restore_new_cluster_init(slice_cstr(st->machines.items[0]), buf_cstr(&seed),
+                                       st->member->name, out, st->error);
+    buf_deinit(&seed);
+    return err;
+}
+
+static int verify(struct manual_restore *m)
+{
+    m->facts.is_verified = true;
+    int err = repository_read(m);
+    err = err != 0 ? err : manual_source_verify(m);
+    return err != 0 ? err : repository_write(m);
+}
+
+static void silence_describe(const struct startup *st, const struct startup_peer *p,
+                             struct buf *out)
+{
+    size_t namesakes = 0;
+    for (size_t i = 0; i < st->peer_count; i++) {
+        namesakes += strcmp(st->peers[i].name, p->name) == 0;
+    }
+    buf_printf(out, "\n  %s (%s): %.*s. ", p->name, p->urls.items[0], (int)p->failure.len,
+               (const char *)p->failure.data);
+    if (p == st->peers) {
+        buf_append_cstr(out, "See `systemctl status cairn` here.");
+    } else {
+        buf_printf(out, "If it is lost, run this command with --without=%s.",
+                   namesakes > 1 ? p->urls.items[0] : p->name);
+    }
+}
+
+static bool is_silent(const struct startup_peer *p)
+{
+    return p->state == BARRIER_PEER_UNREACHABLE || p->state == BARRIER_PEER_FORBIDDEN;
+}
+
+static void consequences_print(const struct manual_restore *m)
+{
+    const struct startup *st = m->st;
+    int64_t newest =
+        (int64_t)higher(machines_revision(st), (uint64_t)manual_backup_end(m).revision);
+    struct buf names = BUF_INIT, silent = BUF_INIT;
+    if (m->options->source == RESTORE_FROM_DISK && m->options->path[0] == '\0') {
+        manual_print(
+            m, "The new cluster gets all data in %s, including the uncommitted end of its log.",
+            st->staging.data_dir);
+    } else if (newest == 0) {
+        manual_print(m, "No machine or backup reports the cluster's revision. If it was restored "
+                        "before, choose a --start-revision above it.");
+    } else if (newest > m->point.revision &&
+               backup_bump_revision(newest) == backup_bump_revision(m->point.revision)) {
+        manual_print(
+            m, "The cluster is at revision %" PRId64 ", so %" PRId64 " revisions will be undone.",
+            newest, newest - m->point.revision);
+    } else {
+        manual_print(m, "The cluster is at revision %" PRId64 ". All its data will be replaced.",
+                     newest);
+    }
+    for (const struct startup_peer *p = st->peers; p < st->peers + st->peer_count; p++) {
+        if (is_excluded(m, p)) {
+            continue;
+        }
+        buf_printf(&names, "%s%s", names.len > 0 ? ", " : "", p->name);
+        if (p != st->peers && is_silent(p)) {
+            silence_describe(st, p, &silent);
+        }
+    }
+    manual_print(
+        m, "The restore needs %s. The cluster is unavailable until each has left the old one.%s",
+        buf_cstr(&names), buf_cstr(&silent));
+    buf_deinit(&names);
+    buf_deinit(&silent);
+}
+
+static int ask(struct manual_restore *m, enum restore_question question)
+{
+    return m->options->confirm(m->st->options.arg, question, m->st->error);
+}
+
+static int markers_await(struct manual_restore *m)
+{
+    struct startup *st = m->st;
+    struct buf names = BUF_INIT, silent = BUF_INIT;
+    bool is_self_marked = manual_is_marked(m, st->peers), has_silent = false;
+    int err = st->peers[0].state == BARRIER_PEER_MARKED ? 0 : manual_restart(m);
+    /* Every restart is a short silence, and an empty machine marks itself. */
+    bool is_overdue =
+        m->silent_since_ms != 0 && env_mono_ms(st->env) - m->silent_since_ms >= SILENCE_MS;
+    for (size_t i = 0; i < (is_self_marked ? st->peer_count : 1); i++) {
+        const struct startup_peer *p = &st->peers[i];
+        if (is_excluded(m, p) || manual_is_marked(m, p)) {
+            continue;
+        }
+        has_silent |= is_silent(p) || p->state == BARRIER_PEER_WAITING || i == 0;
+        if (i > 0 && (p->state != BARRIER_PEER_WAITING || is_overdue)) {
+            buf_printf(&names, "%s%s", names.len > 0 ? ", " : "", p->name);
+        }
+        if (is_silent(p) && is_overdue) {
+            silence_describe(st, p, &silent);
+        }
+    }
+    m->silent_since_ms = !has_silent               ? 0
+                         : m->silent_since_ms != 0 ? m->silent_since_ms
+                                                   : env_mono_ms(st->env);
+    if (names.len > 0) {
+        buf_printf(&st->reason, "Waiting for %s. Run on each: cairnctl rejoin %" PRIx64 "%s",
+                   buf_cstr(&names), m->marker.cluster_id, buf_cstr(&silent));
+    } else if (!is_self_marked && is_overdue) {
+        buf_printf(&st->reason, "Waiting until this machine's member has restarted.%s",
+                   buf_cstr(&silent));
+    }
+    buf_deinit(&names);
+    buf_deinit(&silent);
+    return err != 0 ? err : manual_wait(m);
+}
+
+static int resolve(struct manual_restore *m)
+{
+    m->facts.is_resolved = true;
+    /* The cluster is down now, so a repository that has failed before gets no second timeout. */
+    int err = m->st->facts.repo == STARTUP_REPO_UNREACHABLE ? 0 : repository_read(m);
+    return err != 0 ? err : manual_source_resolve(m);
+}
+
+/* Data that is not from the backup becomes a child of the timeline that it replaces. */
+static int member_build(struct manual_restore *m)
+{
+    struct startup *st = m->st;
+    const struct backup_restored_spec spec = {m->point.timeline, &m->point,
+                                              slice_cstr(st->machines.items[0]), st->member->name};
+    struct restore_conf conf = restore_conf_make(st->staging.disk, st->staging.append_errno,
+                                                 st->member->pin, st->member->name);
+    struct backup_restored_cluster restored;
+    int err = backup_restored_init(&spec, (int64_t)m->marker.start_revision, &restored, st->error);
+    if (err == 0 && m->options->source != RESTORE_FROM_BACKUP) {
+        const struct backup_timeline_info end = manual_backup_end(m);
+        restored.origin = (struct backup_origin){
+            .parent = end.timeline, .parent_id = end.id, .start_revision = restored.start_revision};
+    }
+    if (err == 0) {
+        restore_new_cluster_deinit(
+            &restored.cluster); /* the ID was drawn before the point was known */
+        err = cluster_derive(m, &restored.cluster);
+    }
+    if (err == 0) {
+        ensure(restored.cluster.cluster_id == m->marker.cluster_id);
+        backup_restored_apply(&restored, m->file, &conf);
+        err = startup_directory_build(st, &conf, &restored.origin);
+    }
+    backup_restored_deinit(&restored);
+    return err;
+}
+
+static int stage(struct manual_restore *m)
+{
+    manual_reservation_release(m); /* of an interrupted run */
+    m->marker.start_revision =
+        higher(start_revision_min(m), (uint64_t)m->st->options.start_revision);
+    m->facts.is_staged = true;
+    return member_build(m);
+}
+
+static int commit(struct manual_restore *m)
+{
+    int err = repository_write(m);
+    if (err != 0) {
+        return err;
+    }
+    for (size_t i = 0; i < m->st->peer_count; i++) {
+        m->marker.voters += !is_excluded(m, &m->st->peers[i]);
+    }
+    m->marker.phase = RESTORE_COMMITTED;
+    m->marker.request_hash = m->options->request_hash;
+    err = manual_marker_save(m);
+    if (err == 0) {
+        manual_print(m,
+                     "Starting cluster %" PRIx64 " at revision %" PRIu64
+                     ". Until a second machine votes, writes have only one copy.",
+                     m->marker.cluster_id, m->marker.start_revision);
+    }
+    return err;
+}
+
+static int perform(struct manual_restore *m, enum coordinator_step step)
+{
+    switch (step) {
+    case COORDINATOR_OBSERVE: return manual_poll(m);
+    case COORDINATOR_VERIFY: return verify(m);
+    case COORDINATOR_ASK_START:
+        consequences_print(m);
+        m->facts.is_confirmed = true;
+        return m->options->is_dry_run ? 0 : ask(m, RESTORE_ASK_START);
+    case COORDINATOR_ASK_QUORUM:
+        manual_print(m, "The excluded machines are a quorum of the old cluster. If they run, or "
+                        "start before `cairnctl rejoin`, there will be two clusters.");
+        m->is_quorum_confirmed = true;
+        return ask(m, RESTORE_ASK_QUORUM);
+    case COORDINATOR_MARK: return manual_marker_save(m);
+    case COORDINATOR_WAIT: return markers_await(m);
+    case COORDINATOR_RESOLVE: return resolve(m);
+    case COORDINATOR_ASK_OLDER:
+        m->facts.lacks_newest_data = false;
+        return ask(m, RESTORE_ASK_OLDER);
+    case COORDINATOR_STAGE: return stage(m);
+    case COORDINATOR_COMMIT: return commit(m);
+    case COORDINATOR_REFUSE: break;
+    }
+    buf_append_slice(m->st->error, buf_slice(&m->refusal));
+    return ERR_EXISTS;
+}
+
+/* ---- the command ---- */
+
+/* Resumes this machine's undecided restore, or draws a new ID. */
+static int attempt_begin(struct manual_restore *m)
+{
+    struct startup *st = m->st;
+    struct restore_new_cluster cluster;
+    m->marker = manual_is_undecided(m) ? st->marker : restore_marker_make(0, st->member->name);
+    m->marker.seed = m->marker.seed != 0 ? m->marker.seed : startup_random(st) | 1;
+    int err = cluster_derive(m, &cluster);
+    if (err == 0 && m->marker.cluster_id != 0 && m->marker.cluster_id != cluster.cluster_id) {
+        buf_append_cstr(st->error, "this machine's address has changed during the restore");
+        err = ERR_INVALID;
+    } else if (err == 0 &&
+               manual_is_excluded(m, st->member->name, st->options.peer_urls->items[0])) {
+        buf_append_cstr(st->error,
+                        "--without names this machine. Run the command on a machine that stays");
+        err = ERR_INVALID;
+    }
+    m->marker.cluster_id = cluster.cluster_id;
+    restore_new_cluster_deinit(&cluster);
+    return err;
+}
+
+static int attempt_run(struct manual_restore *m)
+{
+    int err = attempt_begin(m);
+    while (err == 0 && m->marker.phase != RESTORE_COMMITTED &&
+           !(m->options->is_dry_run && m->facts.is_confirmed)) {
+        facts_update(m);
+        enum coordinator_step step = coordinator_decide(&m->facts);
+        err = perform(m, step);
+        /* A wait, and so a poll, always lies between these steps and the commit. */
+        m->facts.is_observed =
+            step == COORDINATOR_OBSERVE || step == COORDINATOR_MARK || step == COORDINATOR_RESOLVE;
+        m->wait_end_ms =
+            step == COORDINATOR_OBSERVE || step == COORDINATOR_WAIT ? m->wait_end_ms : 0;
+    }
+    if (m->marker.phase == RESTORE_COMMITTED) {
+        return err;
+    }
+    startup_discard(m->st);
+    if (err != 0 && manual_is_undecided(m)) {
+        buf_append_cstr(
+            m->st->error,
+            ".\nThe restore is not committed, and its machines do not serve. Run `cairnctl "
+            "restore` again, with any source, or `cairnctl restore --cancel`");
+    } else if (err != 0) {
+        buf_append_cstr(m->st->error, ".\nNothing was changed");
+    } else {
+        manual_print(m, "This was a dry run. Nothing was changed.");
+    }
+    return err;
+}
+
+/* Resumes a committed restore if the same command has started it, and otherwise begins a new one. */
+static int commit_reach(struct manual_restore *m)
+{
+    struct startup *st = m->st;
+    m->marker = restore_markers_current(&st->markers);
+    bool is_repeated = m->marker.phase == RESTORE_COMMITTED &&
+                       m->marker.request_hash == m->options->request_hash &&
+                       !m->options->is_dry_run;
+    if (!is_repeated && st->facts.marker == STARTUP_MARKED_COMMITTED) {
+        buf_printf(st->error,
+                   "the restore %" PRIx64
+                   " is committed, but has not started. Start this machine's member first",
+                   m->marker.cluster_id);
+        return ERR_EXISTS;
+    }
+    if (!is_repeated || st->facts.marker == STARTUP_MARKED || manual_is_quorum_lost(m)) {
+        return attempt_run(m);
+    }
+    manual_print(m, "Resuming the restore %" PRIx64 ", which is already committed.",
+                 m->marker.cluster_id);
+    return is_silent(st->peers) ? manual_restart(m) : 0;
+}
+
+static void finish(struct manual_restore *m)
+{
+    struct startup *st = m->st;
+    /* The server does this too, but it does not know which machines a resumed run has excluded. */
+    (void)!restore_markers_end(&st->staging, m->marker.cluster_id, &st->reason);
+    if (st->options.without[0] != '\0') {
+        manual_print(
+            m, "Keep the members of %s stopped until you have run there: cairnctl rejoin %" PRIx64,
+            st->options.without, m->marker.cluster_id);
+    }
+    if (st->fetch.store != NULL) {
+        timeline_await(m);
+    }
+}
+
+int manual_restore_run(const struct manual_restore_options *o, struct buf *error)
+{
+    struct manual_restore m;
+    int err = manual_open(&m, o, error);
+    err = err != 0 ? err : manual_poll(&m);
+    m.facts.is_observed = true;
+    err = err != 0 ? err : commit_reach(&m);
+    if (err == 0 && !o->is_dry_run && (err = manual_votes_await(&m, SIZE_MAX)) == 0) {
+        finish(&m);
+    }
+    manual_close(&m);
+    return err;
+}

@@ -1,0 +1,58 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * `cairnctl restore`, `restore --cancel` and `rejoin`. They run beside the server of a machine with
+ * --join, with its settings and as its user. cairnctl and the simulator both call them.
+ *
+ * Each function may be killed at any point, and resumes when it is called again. It returns 0, or
+ * ERR_* with the cause and the next step in `error`, which must be empty.
+ *
+ * Thread: main, outside any callback. The calls run the event loop.
+ * See docs/internals/restore.md; sim/two_clusters.c.
+ */
+#ifndef STARTUP_MANUAL_RESTORE_H
+#define STARTUP_MANUAL_RESTORE_H
+
+#include "backup/restore/offline_member.h"
+#include "startup/startup.h"
+
+enum restore_source { RESTORE_FROM_SNAPSHOT, RESTORE_FROM_BACKUP, RESTORE_FROM_DISK };
+
+enum restore_question {
+    RESTORE_ASK_START,
+    RESTORE_ASK_QUORUM, /* the excluded machines could run the old cluster */
+    RESTORE_ASK_OLDER,  /* the source is not the newest data */
+    RESTORE_QUESTIONS,
+};
+
+/* All pointers are borrowed for the call. Unset strings are "". Callbacks receive member.arg. */
+struct manual_restore_options {
+    /* `without` and `start_revision` are the command's flags, and on_status prints a line. The other
+     * strings and the functions that open a member are ignored. */
+    struct startup_options member;
+    uint64_t wait_ms; /* limit of each wait for other machines */
+    /* Restarts this machine's server, or starts it. Need not wait for it. */
+    int (*restart)(void *arg, struct buf *error);
+
+    /* Only for manual_restore_run. */
+    enum restore_source source;
+    const char *path; /* of the snapshot; or of a data directory, if not the member's own */
+    struct env_file *snapshot;
+    struct backup_target target;
+    uint32_t timeline;         /* 0: automatic */
+    const struct cms_key *key; /* may be NULL */
+    uint64_t request_hash;     /* equal for a repeated command, and only for that */
+    bool skips_hash_check, is_dry_run;
+    offline_clone_fn *clone; /* may be NULL */
+    /* Asks whether to continue, after the facts were printed. Returns 0 for yes. */
+    int (*confirm)(void *arg, enum restore_question question, struct buf *error);
+};
+
+/* Coordinates a restore, until all machines vote in the new cluster. */
+MUST_USE int manual_restore_run(const struct manual_restore_options *o, struct buf *error);
+/* Cancels the restore that this machine coordinates, unless it is committed. */
+MUST_USE int manual_restore_cancel(const struct manual_restore_options *o, struct buf *error);
+/* Marks this machine for the restore `cluster_id`. Waits for its vote only if that cluster runs. */
+MUST_USE int manual_restore_rejoin(const struct manual_restore_options *o, uint64_t cluster_id,
+                                   struct buf *error);
+
+#endif

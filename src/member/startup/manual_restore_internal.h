@@ -1,0 +1,76 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * The state of one `cairnctl restore` or `rejoin`. It uses a struct startup for the machines, the
+ * repository and the staging directory. st->peers[0] is this machine's own server.
+ *
+ * Functions that fail leave their message in st->error.
+ */
+#ifndef STARTUP_MANUAL_RESTORE_INTERNAL_H
+#define STARTUP_MANUAL_RESTORE_INTERNAL_H
+
+#include "startup/coordinator_decide.h"
+#include "startup/internal.h"
+#include "startup/manual_restore.h"
+
+struct manual_restore {
+    const struct manual_restore_options *options;
+    struct startup *st;
+    struct startup_result unused_result;
+    struct env_file *lock;
+    struct restore_marker marker; /* as it must be on this machine */
+    struct strv without;
+    struct buf printed;   /* the last reason for waiting */
+    uint64_t wait_end_ms; /* 0: it does not wait */
+    bool has_restarted;
+
+    /* Only on the coordinator. */
+    struct coordinator_facts facts;
+    struct buf refusal;        /* for COORDINATOR_REFUSE */
+    struct buf backup_members; /* of the newest backup, if it was read */
+    bool is_quorum_confirmed;
+    uint64_t silent_since_ms;  /* since then, it has waited for a silent or empty machine; or 0 */
+    char *file;                /* the database to restore, in the staging directory */
+    struct backup_point point; /* of `file`; it has a timeline only if it is from the backup */
+    struct backup_timeline_info backup_end; /* the newest timeline, when `file` was read */
+};
+
+/* manual_restore.c */
+/* Takes the lock, reads the markers and opens the repository. Call manual_close in any case. */
+MUST_USE int manual_open(struct manual_restore *m, const struct manual_restore_options *o,
+                         struct buf *error);
+/* Releases the lock and frees the state. */
+void manual_close(struct manual_restore *m);
+/* Prints a line. */
+PRINTF_LIKE(2, 3) void manual_print(const struct manual_restore *m, const char *format, ...);
+/* Polls the machines, including all that a responding one names. */
+MUST_USE int manual_poll(struct manual_restore *m);
+/* Returns true if --without names this machine or its URL. */
+bool manual_is_excluded(const struct manual_restore *m, const char *name, const char *url);
+/* Returns true if the machine reports that m->marker holds it. */
+bool manual_is_marked(const struct manual_restore *m, const struct startup_peer *peer);
+/* Returns true if this machine has written the marker that holds it, and has not decided. */
+bool manual_is_undecided(const struct manual_restore *m);
+/* Writes m->marker. */
+MUST_USE int manual_marker_save(struct manual_restore *m);
+/* Restarts this machine's server, at most once. */
+MUST_USE int manual_restart(struct manual_restore *m);
+/* Prints st->reason if it has changed, clears it, and pauses. Fails when the wait must end. */
+MUST_USE int manual_wait(struct manual_restore *m);
+/* Returns true if the marker's cluster runs here, but half of its voters are empty or excluded. */
+bool manual_is_quorum_lost(const struct manual_restore *m);
+/* Waits until the first `count` machines, unless excluded, vote in the marker's cluster, and prints the result. */
+MUST_USE int manual_votes_await(struct manual_restore *m, size_t count);
+/* Fails unless a new member with a database of `bytes` fits beside the old data. */
+MUST_USE int manual_space_check(const struct manual_restore *m, uint64_t bytes);
+/* Withdraws the reservation of an uncommitted m->marker, which would stop an automatic restore. */
+void manual_reservation_release(const struct manual_restore *m);
+
+/* restore_source.c */
+/* Returns the newest timeline that has data, or a zeroed one. */
+struct backup_timeline_info manual_backup_end(const struct manual_restore *m);
+/* Checks the source as far as that is possible while the old cluster runs, and prints it. */
+MUST_USE int manual_source_verify(struct manual_restore *m);
+/* Makes m->file final. Prints any newer data, and sets facts.lacks_newest_data. */
+MUST_USE int manual_source_resolve(struct manual_restore *m);
+
+#endif

@@ -1,0 +1,126 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Tests mistakes and interruptions of `cairnctl restore` and `rejoin` under real systemd. The simulator covers their order."""
+import pytest
+
+from cairn_test import until
+from installed import DATA, Background, Installed
+
+ID = r'cairnctl rejoin (\w+)\n'
+STATE = f'systemctl show -P MainPID cairn; ls -A {DATA}'
+
+
+def started(t):
+    r = Installed(t)
+    r.start_all()
+    r.admin('cairnctl put k old')
+    r.assert_equal()
+    r.admin('cairnctl snapshot save snapshot.db; cairnctl put k new; cairnctl backup wait')
+    return r
+
+
+def value(r):
+    return r.admin('cairnctl get k --print-value-only')[0].strip()
+
+
+def fails(r, name, command, text):
+    out, err, rc = r.at(name, command, ok=False)
+    assert rc != 0 and text in err, out + err
+
+
+def mistakes_change_nothing(r):
+    before = [r.at(name, STATE) for name in r.members]
+    r.admin('head -c 9000 snapshot.db > truncated.db; truncate -s 8G large.db')
+    for command, text in (
+            ('restore --yes truncated.db', 'truncated.db is truncated or corrupt'),
+            ('restore --yes --skip-hash-check truncated.db', 'holds no intact database'),
+            ('restore --yes large.db', f'not enough disk space in {DATA}'),
+            ('restore --yes missing.db', 'cannot read missing.db'),
+            ('restore --yes --to -10m', 'Nothing was changed'),
+            ('restore --yes snapshot.db --without=m3', 'is in --without, but its member is running'),
+            ('restore --yes snapshot.db --start-revision=5', 'Use --start-revision=2000000000'),
+            ('restore snapshot.db', 'not confirmed'),
+            ('restore snapshot.db --to latest', 'exactly one of'),
+            ('restore --cancel', 'no restore is in progress'),
+            ('rejoin 123', 'no other machine coordinates a restore')):
+        fails(r, 'm1', f'cairnctl {command}', text)
+    hide = "unshare --mount sh -c 'mount -t tmpfs none /srv/backups; cairnctl restore --yes snapshot.db'"
+    fails(r, 'm1', hide, 'add --start-revision=4000000000')
+    fails(r, 'admin', 'cairnctl restore snapshot.db', 'CAIRN_JOIN is not set')
+    assert 'so 1 revisions will be undone' in r.at('m1', 'cairnctl restore --dry-run snapshot.db')[0]
+    assert [r.at(name, STATE) for name in r.members] == before and value(r) == 'new'
+
+
+def cancel(r):
+    run = Background(r, 'm1', 'cairnctl restore --from-disk')
+    restore_id = run.expect(ID)[1]
+    fails(r, 'm2', f'cairnctl rejoin {restore_id[1:]}', f'm1: waits for the restore {restore_id}')
+    fails(r, 'm2', 'cairnctl restore --yes snapshot.db', f'm1 coordinates another restore, {restore_id}')
+    fails(r, 'm1', 'cairnctl restore --cancel', 'is already running')
+    until('the old cluster takes a write', lambda: r.admin('cairnctl put k newest', ok=False)[2] == 0)
+    run.kill()
+    r.at('m2', f'cairnctl rejoin {restore_id}; rm {DATA}/restore.marker')  # as if a mount had hidden it
+    until('the marker is back', lambda: 'restore.marker\n' in r.at('m2', STATE)[0])
+    fails(r, 'm2', 'cairnctl restore --cancel', 'Cancel it there')
+    run = Background(r, 'm1', 'cairnctl restore --from-disk', ('yes', 'no'))
+    assert run.expect(ID)[1] == restore_id
+    r.at('m3', f'cairnctl rejoin {restore_id}')
+    assert 'The disk of m3 is newer' in run.wait(1)
+
+    r.site['m3'].kill()  # it sees the cancel only after m1 has returned to the old cluster
+    r.at('m1', 'cairnctl restore --cancel')
+    r.at('m3', 'systemctl start cairn')
+    r.wait_healthy()
+    assert value(r) == 'newest' and r.revision() < 1000
+
+
+def excluded_machines_return(r):
+    for name in ('m2', 'm3'):
+        r.site[name].kill()
+    fails(r, 'm1', 'cairnctl restore --yes snapshot.db --without=m2,m3', '--excluded-are-off')
+    run = Background(r, 'm1', 'cairnctl restore snapshot.db --without=m2,m3', ('yes', 'yes'))
+    assert 'with the voters m1.' in run.wait() and value(r) == 'old'
+    for name in ('m2', 'm3'):
+        r.at(name, 'systemctl start --no-block cairn')
+    for host in (1, 2):
+        doctor = f'cairnctl --endpoints=https://10.0.0.{host}:2379 doctor'
+        until('doctor reports two_clusters', lambda: f'm{host} is in cluster' in r.admin(doctor, ok=False)[0])
+    for name in ('m2', 'm3'):
+        assert f'The old data is in {DATA}/restore.old-' in r.at(name, run.expect(ID)[0])[0]
+    assert r.member_names() == r.members and value(r) == 'old'
+
+
+def test_mistakes(t):
+    r = started(t)
+    mistakes_change_nothing(r)
+    cancel(r)
+    excluded_machines_return(r)
+
+
+@pytest.mark.nightly
+def test_regret_and_lost_coordinator(t):
+    r = started(t)
+    r.restore('cairnctl restore snapshot.db')
+    r.restore(f'cairnctl restore --from-disk {DATA}/restore.old-*')
+    assert value(r) == 'new' and r.revision() == 4_000_000_000
+
+    run = Background(r, 'm3', 'cairnctl restore --to latest')
+    r.at('m2', run.expect(ID)[0])
+    run.kill()
+    r.site['m3'].kill()
+    fails(r, 'm1', 'cairnctl restore --yes snapshot.db', 'If m3 is lost, add --without=m3')
+    run = Background(r, 'm1', 'cairnctl restore --no-service snapshot.db --without=m3')
+    run.expect("Stop this machine's member now")
+    r.at('m1', 'systemctl restart --no-block cairn')
+    r.at('m2', run.expect(ID)[0])
+    run.wait()
+    r.at('m3', run.expect(ID)[0])
+    assert r.member_names() == r.members and value(r) == 'old'
+
+    # All is lost before the backup has the restored cluster.
+    r.lose(*r.members)
+    r.admin('rm -r backups/prod/0004-*')
+    for name in r.members:
+        r.at(name, 'echo CAIRN_RESTORE=latest >> /etc/default/cairn; systemctl start --no-block cairn')
+    until('the automatic restore waits', lambda: 'has reserved revision 6000000000' in r.site['m2'].log())
+    r.restore('cairnctl restore snapshot.db', ())
+    assert value(r) == 'old' and r.revision() == 8_000_000_000
