@@ -40,6 +40,7 @@ if get_option('tests')
   two_clusters = executable('two_clusters', files('two_clusters.c'), include_directories: inc, dependencies: machine_dep)
   test('sim-two-clusters', two_clusters, args: ['--count', '25'], suite: 'sim', timeout: 1200)
   test('sim-restores', two_clusters, args: ['--restores', '--count', '25'], suite: 'sim', timeout: 1200)
+  test('sim-coordinator-rejoins', two_clusters, args: ['--restores', '--seed', '978'], suite: 'sim', timeout: 1200)
 
   # The simulation of a standby. `make sim-standby` runs more seeds.
   sim_standby = executable('standby', files('standby.c', 'standby_checker.c'),

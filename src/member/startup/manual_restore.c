@@ -347,15 +347,21 @@ void manual_reservation_release(const struct manual_restore *m)
     }
 }
 
+/* Cancels m->marker, an undecided restore of this machine. */
+static int undecided_cancel(struct manual_restore *m)
+{
+    startup_discard(m->st);
+    manual_reservation_release(m);
+    m->marker.phase = RESTORE_CANCELED;
+    return manual_marker_save(m);
+}
+
 static int cancel_record(struct manual_restore *m)
 {
     struct startup *st = m->st;
     m->marker = restore_markers_current(&st->markers);
     if (manual_is_undecided(m)) {
-        startup_discard(st);
-        manual_reservation_release(m);
-        m->marker.phase = RESTORE_CANCELED;
-        return manual_marker_save(m);
+        return undecided_cancel(m);
     }
     if (st->markers.count > 0 &&
         st->markers.items[st->markers.count - 1].phase == RESTORE_CANCELED) {
@@ -455,7 +461,16 @@ static int rejoin_mark(struct manual_restore *m, const struct startup_peer *peer
         return ERR_EXISTS;
     }
     int err = manual_space_check(m, offered.data_bytes);
-    return err != 0 ? err : manual_marker_save(m);
+    if (err != 0 || !manual_is_undecided(m)) {
+        return err != 0 ? err : manual_marker_save(m);
+    }
+    /* Only this machine can release its followers. The cancel is last, to outlive the marker. */
+    const struct restore_marker joined = m->marker;
+    m->marker = restore_markers_current(&st->markers);
+    restore_markers_put(&st->markers, &joined);
+    err = undecided_cancel(m);
+    m->marker = joined;
+    return err;
 }
 
 static int rejoin(struct manual_restore *m, uint64_t cluster_id)
