@@ -66,18 +66,12 @@ nav:
       - troubleshooting/crashes.md
   - Recovery:
       - how-to/disaster-recovery.md
-      - how-to/restore.md
       - how-to/replace-member.md
-      - how-to/self-replacing-members.md
-      - how-to/recover-from-quorum-loss.md
-      - how-to/restore-lost-cluster.md
       - how-to/second-site.md
-      - how-to/point-in-time-recovery.md
       - how-to/undelete.md
       - how-to/repair-corruption.md
       - how-to/clone-cluster.md
   - Backup:
-      - how-to/snapshot-backup-and-restore.md
       - how-to/continuous-backup.md
       - how-to/back-up-existing-etcd.md
       - how-to/backup-to-s3.md
@@ -113,7 +107,7 @@ nav:
       - how-to/hardware-and-tuning.md
       - how-to/capacity.md
       - how-to/proxy.md
-      - how-to/discovery.md
+      - how-to/etcd-commands.md
   - Reference:
       - reference/flags.md
       - reference/cairnctl.md
@@ -121,6 +115,7 @@ nav:
       - reference/metrics.md
       - reference/exit-codes.md
       - reference/startup-decision.md
+      - reference/automatic-restore.md
       - reference/http-endpoints.md
       - reference/c-client.md
       - reference/backup-format.md

@@ -208,7 +208,7 @@ export function findingsOf(cluster) {
   if (failuresTolerated(members) < 0) {
     all.unshift({ name: 'quorum_lost', severity: 'critical', text: 'too few voting members respond for a quorum, so writes fail',
       action: 'Start the unreachable members. Before you stop any member, run `cairnctl snapshot save FILE` against one that responds. '
-        + 'If they are permanently lost, run `cairnutl recover DATA-DIR` on a surviving member.' });
+        + 'If they are permanently lost, run `cairnctl restore --from-disk` on a surviving member, or `cairnutl recover` if it has no --join.' });
   }
   const hasQuorum = failuresTolerated(members) >= 0 && Boolean(cluster.own.leader || members.some((m) => m.status?.leader));
   const merged = new Map();

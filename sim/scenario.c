@@ -624,7 +624,7 @@ static const struct scenario scenarios[] = {
      BIT(FAULT_MEMBERSHIP) | CRASHES, 3, wiped},
     {"wipes-and-corruption", "the same, while other members have corrupt files",
      BIT(FAULT_MEMBERSHIP) | BIT(FAULT_CORRUPTION) | BIT(FAULT_ISOLATE), 5, wiped},
-    {"disaster-recovery", "restore-lost-cluster.md: automatic restore, and only then",
+    {"disaster-recovery", "disaster-recovery.md: automatic restore, and only then",
      CRASHES | BIT(FAULT_TRANSFER), 3, disaster_recovery},
     {"disk-rollback", "architecture.md, Failure handling: a disk is rolled back", CRASHES, 3,
      rolled_back},

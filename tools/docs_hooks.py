@@ -9,10 +9,9 @@ SEARCH_BOOSTS = {'how-to/': 2, 'troubleshooting/': 1.5, 'internals/': 0.3, 'etcd
 # What readers search for when they know their situation, but not the page's terms. The search does not stem words.
 SEARCH_TAGS = {
     'how-to/add-member.md': ['add node'],
-    'how-to/recover-from-quorum-loss.md': ['two nodes down', 'majority lost'],
+    'how-to/disaster-recovery.md': ['two nodes down', 'majority lost', 'all nodes lost'],
     'how-to/remove-member.md': ['remove node'],
     'how-to/replace-member.md': ['disk replaced', 'new disk', 'node down'],
-    'how-to/restore-lost-cluster.md': ['all nodes lost'],
     'how-to/return-to-etcd.md': ['back to etcd'],
     'how-to/undelete.md': ['deleted by mistake', 'undo'],
 }

@@ -36,8 +36,8 @@ BASIC = [f'test/e2e/{name}_test.py' for name in ('kubernetes_runbook', 'single_m
 DEBIAN_TESTING = 'test/package/debian_testing_test.py'
 # These files take longest, mostly waiting. They start first, so that the others run in the meantime.
 SLOWEST = [*(f'test/interop/{name}_test.py' for name in ('side_by_side', 'cluster_side_by_side', 'mixed', 'diff_watch', 'standby_etcd')),
-           *(f'test/e2e/{name}_test.py' for name in ('restore_guard', 'bootstrap', 'page_repair', 'self_replace', 'operations',
-                                                     'recovery_docs', 'backup_observed', 'standby', 'systemd', 'single_member'))]
+           *(f'test/e2e/{name}_test.py' for name in ('recovery_docs', 'restore_guard', 'bootstrap', 'page_repair', 'self_replace', 'operations',
+                                                     'backup_observed', 'standby', 'systemd', 'single_member'))]
 # The WAITING suites leave CPU time unused. The COMPUTING suites run beside them at a low priority, with longer timeouts.
 WAITING = ['e2e-basic', 'e2e', 'etcd']
 COMPUTING = ['unit', 'seeds', 'sim', 'commit-seeds', 'crash', 'check']

@@ -75,7 +75,7 @@ def test_search_finds_flags_and_situations(t):
     until('the web server listens', is_listening)
     b.open(f'http://127.0.0.1:{port}/index.html?q=--backup-interval')
     b.wait("""document.querySelector('.md-search-result a[href$="#--backup-interval"]')""")
-    for query, page in (('disk replaced', 'replace-member'), ('two nodes down', 'recover-from-quorum-loss'),
+    for query, page in (('disk replaced', 'replace-member'), ('two nodes down', 'disaster-recovery'),
                         ('back to etcd', 'return-to-etcd')):
         b.run(f"""Object.assign(document.querySelector('.md-search__input'), {{ value: '{query}' }})
                   .dispatchEvent(new KeyboardEvent('keyup'))""")

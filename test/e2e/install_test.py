@@ -3,8 +3,8 @@
 import json
 
 from cairn_test import until
-from installed import DATA, Installed
-from operations import CLUSTER, covers
+from installed import Installed
+from operations import CLUSTER, DATA, covers
 
 JOIN = '--join=m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3'
 FILES = 'find /etc/cairn /etc/default /etc/systemd/system /srv/backups -type f -exec md5sum {} + -o -print'
@@ -21,6 +21,8 @@ def member_ids(r):
 @covers(*((CLUSTER, heading) for heading in ('Create the certificates', 'Install the members', 'Configure the client', 'Verify')))
 def test_seven_commands(t):
     r = Installed(t)
+    for name in r.site.machines:
+        r.at(name, 'rm /usr/bin/openssl; rm -r /etc/cairn')  # the packages do not create this directory
     init, = r.blocks(CLUSTER, 1, 'Create the certificates')
     copy, install, bootstrap = r.blocks(CLUSTER, 3, 'Install the members')
     assert sum(len(block.text.replace('\\\n', '').splitlines()) for block in (init, copy, install, install, bootstrap)) == 7

@@ -67,9 +67,9 @@ def test_two_and_three_empty_disks(t):
     for m in (m2, m3):
         m.wipe().start()
     for m in (m2, m3):
-        m.wait_for_reason('docs/how-to/recover-from-quorum-loss.md')
+        m.wait_for_reason('docs/how-to/disaster-recovery.md')
     rc, findings = doctor(c)
-    assert rc == 2 and 'recover-from-quorum-loss.md' in findings['join_waiting'], findings
+    assert rc == 2 and 'disaster-recovery.md' in findings['join_waiting'], findings
     assert c.listed() == before
 
     m1.kill()

@@ -1,7 +1,7 @@
 """Runs the command blocks of docs/get-started and docs/how-to unchanged on simulated machines (test/lib/machines.py),
 so that outdated documentation fails. Only systemctl is emulated.
 
-recovery_docs_test.py runs the backup and recovery pages. test/interop/migration_docs_test.py runs the pages that need real
+recovery_docs_test.py runs the pages on backups, recovery and membership. test/interop/migration_docs_test.py runs the pages that need real
 etcd.
 """
 import re
@@ -12,7 +12,7 @@ import image
 import operations
 from cairn_test import until
 from machines import Failed
-from operations import BUILT_IN, INSTALL, OWN, OWN_CLUSTER, Run, both_setups, covers, not_run
+from operations import BUILT_IN, ETCD_COMMANDS, INSTALL, OWN, OWN_CLUSTER, Run, both_setups, covers, not_run
 
 not_run('how-to/tracing.md', 'Verify', 'needs a collector; test/e2e/tracing_test.py sends such a request')
 not_run(INSTALL, 'Install Debian packages', 'test/package/deb_test.py builds and installs the packages')
@@ -224,71 +224,12 @@ def test_certificate_rotation(t):
     r.assert_equal()
 
 
-@both_setups
-@covers('how-to/add-member.md', 'how-to/remove-member.md', 'how-to/change-peer-address.md')
-def test_membership_changes(t, setup):
-    r = Run(t, setup, names=('m1', 'm2', 'm3', 'm4'))
-    r.members.remove('m4')
-    r.start_all()
-    r.prepare('m4')
-    add, start, promote, verify = r.blocks('how-to/add-member.md', 4)
-    r.settle()
-
-    def settings(text):  # the members are printed in the order of their IDs
-        return [sorted(re.split('[",]', line)) for line in text.splitlines() if line.startswith('ETCD_')]
-
-    assert settings(r.run(add)) == settings(start.text)
-    r.run(start)
-    r.run(promote)
-    r.wait_healthy()
-    members = r.run(verify)
-    assert members.count('│ started │') == 4 and 'true' not in members, members
-    assert r.at('m4', 'stat -c %U /proc/$(systemctl show -P MainPID cairn)')[0] == 'cairn\n'
-    r.assert_equal()
-    remove, disable, verify = r.blocks('how-to/remove-member.md', 3)
-    r.run(remove)
-    exited = ('pid=$(systemctl show -P MainPID cairn); sleep 0.2; '
-              'grep -q "State:.Z" /proc/$pid/status || [ ! -d /proc/$pid ]')
-    until('the removed member has exited', lambda: r.at('m4', exited, ok=False)[2] == 0)
-    r.run(disable)
-    r.run(verify)
-    assert r.member_names() == ['m1', 'm2', 'm3']
-    *steps, verify = r.blocks('how-to/change-peer-address.md', 5)
-    r.at('m3', 'ip addr add 10.0.0.33/24 dev eth0')
-    r.run_all(steps)
-    r.wait_healthy()
-    assert 'https://10.0.0.33:2380' in r.run(verify)
-    r.assert_equal()
-
-
-@covers('how-to/self-replacing-members.md')
-def test_adding_join(t):
-    r = Run(t, BUILT_IN)
-    r.start_all()
-    members, add, wipe, verify = r.blocks('how-to/self-replacing-members.md', 4)
-    before = r.run(members)
-    for name in r.members:
-        r.run(add._replace(mark=name))
-    r.run(wipe)
-    assert (now := r.run(verify)) != before and 'true' not in now and now.count(' started') == 3, now
-    r.assert_equal()
-
-    # m3 gets a second address, and the kernel keeps choosing the first one for its connections.
-    r.at('m3', 'ip addr add 10.0.0.33/24 dev eth0')
-    r.admin('cairnctl member update m3 --peer-urls=https://10.0.0.33:2380')
-    r.at('m3', r"sed -i 's/10\.0\.0\.3:2380/10.0.0.33:2380/; s/m3=10.0.0.3$/m3=10.0.0.33/' /etc/default/cairn; systemctl restart cairn")
-    r.wait_healthy()
-    r.assert_equal()
-
-
-@both_setups
-@covers('how-to/discovery.md', 'get-started/single-member.md')
-def test_single_member_and_discovery(t, setup):
-    r = Run(t, setup, names=('m1', 'm2', 'm3', 'm4'))
-    r.members.remove('m4')
-    r.site['admin'].sh('make install PREFIX=/usr', cwd=str(operations.ROOT))
+@covers((ETCD_COMMANDS, 'Start with discovery'), 'get-started/single-member.md')
+def test_single_member_and_discovery(t):
+    r = Run(t, BUILT_IN, names=('m1', 'm2', 'm3', 'm4'))
+    r.install_programs()
     r.prepare_admin()
-    r.prepare(*r.members, 'm4')
+    r.run_all(operations.titled(ETCD_COMMANDS)[:2], on=[*r.members, 'm4'])
     start, put, history, health = r.blocks('get-started/single-member.md', 4)
     in_background(r, start._replace(text=f'echo $BASHPID > /run/demo.pid; exec {start.text}'))
     run_until_success(r, health)
@@ -298,8 +239,8 @@ def test_single_member_and_discovery(t, setup):
     until('the member has stopped', lambda: r.at('m1', 'ss -Hltn')[0] == '')
     # m4 is the discovery service.
     r.at('m4', 'echo ETCD_INITIAL_CLUSTER=m4=https://10.0.0.4:2380 >> /etc/default/cairn; systemctl start cairn')
-    for step in r.blocks('how-to/discovery.md', 5):
-        r.run(step)
+    r.run_all(r.blocks(ETCD_COMMANDS, 2, 'Start with discovery'))
+    r.wait_healthy()
     assert r.member_names() == ['m1', 'm2', 'm3']
     registered = r.admin('cairnctl --endpoints=https://10.0.0.4:2379 get /_etcd/registry/my-token/members --prefix')[0]
     assert registered.count(':2380') == 3, registered

@@ -12,7 +12,7 @@ from cairn_test import until
 from cluster import Member
 from conditions import expect_cleared, expect_condition
 from ctl_config import ctl, fails, write
-from operations import BUILT_IN, CLUSTER, Run, covers
+from operations import BUILT_IN, Run, covers
 from pki import PkiCluster, PkiMember, is_rejected, peer_pair, pki, soak, tls_context
 from process_faults import clock_ahead
 
@@ -577,14 +577,13 @@ def test_backup_commands_find_the_authentication_key(t):
 
 
 @pytest.mark.nightly
-@covers((CLUSTER, 'Install the certificates'), (CLUSTER, 'Start the members'), 'how-to/built-in-pki.md')
+@covers('how-to/built-in-pki.md')
 def test_how_to(t):
     r = Run(t, BUILT_IN)
     r.start_all()
-    install, _ = r.member_blocks()
-    issue, *steps = r.blocks('how-to/built-in-pki.md', 5)
+    issue, trust, install, *steps = r.blocks('how-to/built-in-pki.md', 6)
     r.run(issue)
-    for step in steps:
+    for step in (trust, *steps):
         r.run(step)
         r.run(install)
     r.admin('cairnctl --cert pki/clients/app.crt --key pki/clients/app.key put a 1')

@@ -1,55 +1,34 @@
-"""Runs the command blocks of the backup and disaster recovery pages unchanged on simulated machines
-(test/lib/machines.py). Pages share a cluster where they can, because setting one up takes most of the CPU time.
+"""Runs the command blocks of the pages on backups, recovery and membership unchanged on simulated machines
+(test/lib/machines.py). Pages share a cluster where they can, because each must leave it fit for the next.
 """
 import concurrent.futures
-import datetime
 import json
 import re
-import time
+
+import pytest
 
 from cairn_test import ROOT, until
-from installed import RESTORE, Installed
-from operations import DOCS, HANG_S, MEMBERS, Run, both_setups, covers
+from installed import Installed
+from operations import BUILT_IN, DATA, DOCS, ETCD_COMMANDS, HANG_S, MEMBERS, OWN, Run, covers, titled
 
-CLONE = 'how-to/clone-cluster.md'
-CONTINUOUS = 'how-to/continuous-backup.md'
-CORRUPTION = 'how-to/repair-corruption.md'
-DISASTER = 'how-to/disaster-recovery.md'
-ENCRYPT = 'how-to/encrypt-backups.md'
-LOST_CLUSTER = 'how-to/restore-lost-cluster.md'
-POINT_IN_TIME = 'how-to/point-in-time-recovery.md'
-QUORUM = 'how-to/recover-from-quorum-loss.md'
-REPLACE = 'how-to/replace-member.md'
-SNAPSHOT = 'how-to/snapshot-backup-and-restore.md'
-UNDELETE = 'how-to/undelete.md'
-VERIFY = 'how-to/verify-backups.md'
-
-DATA_DIR = '/var/lib/cairn/default'
+ADD, ADDRESS, CLONE, CONTINUOUS, CORRUPTION, DISASTER, ENCRYPT, REMOVE, REPLACE, RETURN, UNDELETE, VERIFY = (f'how-to/{page}.md' for page in (
+    'add-member', 'change-peer-address', 'clone-cluster', 'continuous-backup', 'repair-corruption', 'disaster-recovery', 'encrypt-backups',
+    'remove-member', 'replace-member', 'return-to-etcd', 'undelete', 'verify-backups'))
 SETTINGS_KEY = '/registry/configmaps/prod/settings'
+BAD_WRITES = f'cairnctl put {SETTINGS_KEY} bad; cairnctl del /registry/pods/ --prefix; cairnctl put /registry/new 1; cairnctl backup wait'
 REVISION_BUMP = 1_000_000_000
-TIME_FORMAT = '%Y-%m-%dT%H:%M:%SZ'
+SPEED_FINDINGS = {'disk_slow', 'network_slow', 'cpu_starved', 'frequent_leader_changes'}  # they depend on the test machine
 
 
-def start(t, setup, has_spare=False):
-    """Starts the three-member cluster with authentication and some keys. With `has_spare`, m4 exists but has nothing
-    installed.
-    """
-    r = Run(t, setup, names=(*MEMBERS, 'm4') if has_spare else MEMBERS)
-    r.members = list(MEMBERS)
-    r.start_all()
+def authentication(r):
     r.enable_authentication()
     r.admin(f"""cairnctl put /registry/namespaces/prod '{{"metadata":{{}}}}'
                 for i in $(seq 5); do cairnctl put /registry/pods/prod/$i $i; done
                 cairnctl put {SETTINGS_KEY} good""")
-    return r
 
 
 def contents(r):
     return r.admin('cairnctl get /registry/ --prefix')[0]
-
-
-def revision(r):
-    return json.loads(r.admin('cairnctl get x -w json')[0])['header']['revision']
 
 
 def with_target(block, target):
@@ -57,26 +36,14 @@ def with_target(block, target):
     return block._replace(text=f'TARGET={target}\n{block.text}')
 
 
-def lose(r, *names):
-    """Kills the members and destroys their data."""
-    for name in names:
-        r.site[name].kill()
-    for name in names:
-        r.at(name, f'rm -rf {DATA_DIR}')
-
-
 def assert_restored(r, expected, old_revision):
     """Asserts that all members hold `expected`, at a bumped revision, and that the old revisions are compacted."""
     r.wait_healthy()
     assert contents(r) == expected
-    assert revision(r) > old_revision + REVISION_BUMP * 0.9, (old_revision, revision(r))
+    assert r.revision() > old_revision + REVISION_BUMP * 0.9, (old_revision, r.revision())
     _, err, rc = r.admin(f'cairnctl get /registry/ --prefix --rev {old_revision}', ok=False)
     assert rc != 0 and 'compacted' in err, err
     r.assert_equal()
-
-
-def assert_old_data_kept(r, name):
-    r.at(name, 'ls /var/lib/cairn/old-*/member/snap/db')
 
 
 def restart_one_by_one(r, restart):
@@ -96,154 +63,13 @@ def enable_backup(r):
     r.run(create)
     r.run(settings)
     restart_one_by_one(r, restart)
-    assert f'revision {revision(r)}\n' in r.run(verify)
+    assert f'revision {r.revision()}\n' in r.run(verify)
 
 
-@both_setups
-@covers(SNAPSHOT)
-def test_snapshot_backup_and_restore(t, setup):
-    r = start(t, setup)
-    *certificate, save, status, move_aside, restore, start_members, verify = r.blocks(SNAPSHOT, 8)
-    r.run_all(certificate)
-    before = contents(r)
-    r.assert_equal()
-    r.run(save)
-    assert 'TOTAL KEYS' in r.run(status)
-    r.admin('cairnctl put /registry/after-the-backup 1')
-    old_revision = revision(r)
-    r.at('m1', 'cp /var/backups/snap-*.db /srv/snapshot.db')
-    lose(r, 'm1', 'm2')  # m3 keeps running, so that its data is moved aside
-    for name in r.members:
-        r.at(name, 'install -D /srv/snapshot.db /var/backups/snapshot.db')
-    # A different --initial-cluster on m1 splits the cluster into two healthy ones.
-    r.run(move_aside)
-    r.run(restore._replace(text=re.sub(r',m2=\S+', '', restore.text)))
-    r.run(restore, on=['m2', 'm3'])
-    r.run(start_members)
-    out, _, rc = r.at('m1', verify.text, ok=False)
-    assert rc == 2 and 'belongs to a different cluster' in out, out
-    assert len(set(re.findall(r'^ClusterID .*', out, re.M))) == 2, out
-
-    r.run(move_aside)
-    r.run(restore, on=r.members)
-    r.run(start_members)
-    keys = r.run(verify._replace(text=f'{verify.text} || [ $? = 1 ]'))  # 1: warnings, such as a slow disk
-    views = re.findall(r'^ClusterID .*', keys, re.M)
-    assert len(views) == 3 and len(set(views)) == 1 and views[0].count('Name') == 3, keys
-    assert keys.count('/registry/pods/prod/') == 5 and 'after-the-backup' not in keys, keys
-    assert_restored(r, before, old_revision)
-    assert_old_data_kept(r, 'm3')
-
-
-@both_setups
-@covers(REPLACE, CORRUPTION, (DISASTER, 'Save a member whose data files were removed'))
-def test_one_member_fails(t, setup):
-    r = start(t, setup)
-    start_m3, replace, rejoin, promote, verify = r.blocks(REPLACE, 5)
-    r.site['m3'].kill()
-    # As in etcd, a request forwarded to a dead leader is lost, so the client retries.
-    r.admin('until cairnctl put /registry/two-of-three 1; do sleep 1; done')
-    r.run(start_m3)
-    r.wait_healthy()
-    r.assert_equal()
-
-    doctor, restart, compare, clear = r.blocks(CORRUPTION, 4)
-    r.at('m3', f'systemctl stop cairn; truncate -s 8192 {DATA_DIR}/member/snap/db')
-    assert 'm3' in r.run(doctor._replace(text=f'{doctor.text} || [ $? = 1 ]'))  # 1: warnings
-    r.run(restart)
-    r.wait_healthy()
-    r.assert_equal()
-    r.run(compare)
-    r.run(clear)
-    r.wait_healthy()
-
-    rescue, = r.blocks(DISASTER, 1, 'Save a member whose data files were removed')
-    r.at('m3', f'rm -rf {DATA_DIR}')
-    until('m3 stops serving', lambda: r.admin('cairnctl --endpoints=https://10.0.0.3:2379 endpoint health', ok=False)[2] != 0)
-    r.run(rescue)
-    assert json.loads(r.admin('cairnutl snapshot status rescued.db -w json')[0])['revision'] == revision(r)
-
-    r.site['m3'].kill()
-    r.at('m3', 'rm -rf /var/lib/cairn; install -d -m 0700 -o cairn -g cairn /var/lib/cairn')
-    r.at('m3', '''install -d -o cairn /var/lib/cairn/wal  # a separate WAL disk has survived
-                  echo old > /var/lib/cairn/wal/0000000000000000-0000000000000000.wal
-                  echo 'ETCD_WAL_DIR="/var/lib/cairn/wal"' >> /etc/default/cairn''')
-    r.admin('until cairnctl put /registry/two-of-three 2; do sleep 1; done')
-    r.settle()
-    r.run(replace)
-    r.run(rejoin)
-    r.run(promote)
-    r.wait_healthy()
-    assert r.run(verify).count('│ started │') == 3
-    assert r.member_names() == list(MEMBERS)
-    assert 'true' not in r.admin('cairnctl member list')[0], 'still a learner'
-    r.assert_equal()
-
-
-@both_setups
-@covers(QUORUM, (DISASTER, 'Before you change anything'))
-def test_quorum_loss(t, setup):
-    r = start(t, setup)
-    inspect, recover, move_aside, start_members, verify, restore_alone = r.blocks(QUORUM, 6)
-    r.assert_equal()
-    before, old_revision = contents(r), revision(r)
-    lose(r, 'm2', 'm3')
-    save, doctor = r.blocks(DISASTER, 2, 'Before you change anything')
-    r.run(save)
-    until('doctor reports a critical finding', lambda: r.admin(doctor.text, ok=False)[2] == 2)
-    assert 'm2' in r.run(doctor._replace(text=f'{doctor.text} || [ $? = 2 ]'))
-
-    assert 'last entry ' in r.run(inspect)
-    commands = re.findall(r'^ *(cairnutl snapshot restore recovered\.db --name (\S+) .*)$', r.run(recover), re.M)
-    assert [name for _, name in commands] == r.members, commands
-    r.run(move_aside)
-    for command, name in commands:
-        r.at(name, f'DATA_DIR={DATA_DIR}; {command}')
-    r.run(start_members)
-    assert '/registry/pods/prod/1' in r.run(verify)
-    assert_restored(r, before, old_revision)
-    assert r.member_names() == list(MEMBERS)
-    assert_old_data_kept(r, 'm1')
-
-    # "Start with one machine", after a second loss.
-    old_revision = revision(r)
-    lose(r, 'm2', 'm3')
-    r.members = ['m1']
-    r.at('m1', 'rm recovered.db')
-    for block in (inspect, recover, move_aside, restore_alone, start_members):
-        r.run(block)
-    assert_restored(r, before, old_revision)
-    assert r.member_names() == ['m1']
-
-
-@both_setups
-def test_force_new_cluster(t, setup):
-    """etcd's procedure for quorum loss is not recommended, but must keep working for existing runbooks."""
-    r = start(t, setup)
-    r.assert_equal()
-    before = contents(r)
-    lose(r, 'm2', 'm3')
-    _, err, rc = r.admin('cairnctl put x 1 --command-timeout=3s', ok=False)
-    assert rc != 0 and ('deadline exceeded' in err or 'timed out' in err), err
-    assert r.admin('cairnctl get /registry/ --prefix --consistency=s')[0] == before
-    r.at('m1', '''systemctl stop cairn
-                  echo ETCD_FORCE_NEW_CLUSTER=true >> /etc/default/cairn
-                  systemctl start cairn
-                  sed -i /FORCE_NEW_CLUSTER/d /etc/default/cairn''')
-    assert r.member_names() == ['m1']
-    assert contents(r) == before
-    r.at('m1', 'systemctl restart cairn')
-    printed = r.admin('cairnctl member add m2 --learner --peer-urls=https://10.0.0.2:2380')[0]
-    settings = '\n'.join(line for line in printed.splitlines() if line.startswith('ETCD_'))
-    r.at('m2', f"cat >> /etc/default/cairn <<'EOF'\n{settings}\nEOF\nsystemctl start cairn")
-    r.admin('cairnctl member promote m2')
-    assert r.member_names() == ['m1', 'm2']
-    assert contents(r) == before
-    r.assert_equal()
-
+# ---- the cluster of `cairnctl install` ----
 
 def undelete(r):
-    find, preview_prefix, apply_prefix, preview, apply, history, preview_key, apply_key = r.blocks(UNDELETE, 8)
+    find, preview_prefix, apply_prefix, preview, apply, history, preview_key, apply_key = r.blocks(UNDELETE, 10)[:8]
     r.admin('for name in a b c; do cairnctl put /registry/secrets/prod/$name old; done')
     r.admin('cairnctl put /registry/secrets/prod/a new')
     before = contents(r)
@@ -254,7 +80,7 @@ def undelete(r):
     r.run(apply_prefix)
     assert contents(r) == before
 
-    before, good_revision = contents(r), revision(r)
+    before, good_revision = contents(r), r.revision()
     r.admin("""cairnctl put /registry/namespaces/prod '{"metadata":{"deletionTimestamp":"2026-12-19T22:44:03Z"}}'
                cairnctl del /registry/pods/prod/ --prefix; cairnctl del /registry/namespaces/prod""")
     damaged = contents(r)
@@ -263,7 +89,7 @@ def undelete(r):
     assert contents(r) == before
 
     r.admin(f'cairnctl put {SETTINGS_KEY} bad')
-    assert f'revision {revision(r)},' in r.run(history)
+    assert f'revision {r.revision()},' in r.run(history)
     assert SETTINGS_KEY in r.run(with_target(preview_key, good_revision)) and contents(r) != before
     r.run(with_target(apply_key, good_revision))
     assert contents(r) == before
@@ -284,73 +110,104 @@ def inspect_recovery_point(r, target):
     assert not (r.site.shared / 'inspect').exists()
 
 
-@both_setups
-@covers(CONTINUOUS, UNDELETE, VERIFY, POINT_IN_TIME)
-def test_bad_writes(t, setup):
-    r = start(t, setup)
-    enable_backup(r)
+def verify_and_roll_back(r):
     status, check = r.blocks(VERIFY, 2, 'Verify the backup')
     r.run(status)
     succeeds(r, check)
-    undelete(r)
-
-    choose, rehearse, move_aside, restore, start_members, verify, preview, roll_back = r.blocks(POINT_IN_TIME, 8)
-    chosen = datetime.datetime.strptime(r.run(choose), f'TARGET={TIME_FORMAT}\n').replace(tzinfo=datetime.timezone.utc)
-    assert 600 <= time.time() - chosen.timestamp() < 600 + HANG_S, chosen
-    # The cluster is younger than ten minutes, so that target must be rejected before anything is stopped.
-    assert r.admin(f'{choose.text}\n{rehearse.text}', ok=False)[2] != 0
-
+    preview, roll_back = r.blocks(UNDELETE, 2, 'Roll back in place')
     before, target = contents(r), r.quiet_time()
-    bad_writes = f'cairnctl put {SETTINGS_KEY} bad; cairnctl del /registry/pods/ --prefix; cairnctl put /registry/new 1'
-    r.admin(bad_writes + '; cairnctl backup wait')
+    r.admin(BAD_WRITES)
     inspect_recovery_point(r, target)
     assert '/registry/new' in r.run(with_target(preview, target)) and contents(r) != before
     r.run(with_target(roll_back, target))
     assert contents(r) == before
     assert '/registry/' not in r.run(with_target(preview, target))
 
-    r.admin(bad_writes)
-    old_revision, later = revision(r), r.quiet_time()
-    r.run(with_target(rehearse, target))
-    r.run(move_aside)
-    r.run(with_target(restore, target), on=r.members)
-    r.run(start_members)
-    assert '/registry/pods/prod/1' in r.run(verify)
-    assert_restored(r, before, old_revision)
-    assert_old_data_kept(r, 'm1')
-    r.run(status)
-    # The writes after the target remain in the backup.
-    assert f'revision {old_revision} ' in r.run(with_target(rehearse, later))
+
+def corruption(r):
+    doctor, restart, compare, clear = r.blocks(CORRUPTION, 4)
+    r.at('m3', f'systemctl stop cairn; truncate -s 8192 {DATA}/member/snap/db')
+    assert 'm3' in r.run(doctor._replace(text=f'{doctor.text} || [ $? = 1 ]'))  # 1: warnings
+    r.run(restart)
+    r.wait_healthy()
+    r.assert_equal()
+    r.run(compare)
+    r.run(clear)
+    r.wait_healthy()
+
+
+def replacement(r):
+    rescue, = r.blocks(DISASTER, 1, 'Save a member whose data files were removed')
+    r.at('m3', f'rm -rf {DATA}')
+    until('m3 stops serving', lambda: r.admin('cairnctl --endpoints=https://10.0.0.3:2379 endpoint health', ok=False)[2] != 0)
+    r.run(rescue)
+    assert json.loads(r.admin('cairnutl snapshot status rescued.db -w json')[0])['revision'] == r.revision()
+    replace, verify = r.blocks(REPLACE, 2)
+    before = succeeds(r, verify)
+    r.run(replace)
+    assert (now := r.run(verify)) != before and 'true' not in now and now.count(' started') == 3, now
+
+
+def growing(r):
+    copy, install, settings, verify = r.blocks(ADD, 4)
+    r.run(copy)
+    r.run_at_home(install, 'm4', 'm5')
+    r.run(settings)
+    assert (members := r.run(verify)).count(' started') == 5 and 'true' not in members, members
+
+
+def shrinking(r):
+    remove, disable, settings, verify = r.blocks(REMOVE, 4)
+    r.run(remove)
+    until('the removed member has exited', lambda: r.at('m4', 'systemctl show -P MainPID cairn')[0] == '0\n')
+    r.run_at_home(disable, 'm4', 'm5')
+    r.run_all([settings, verify])
+    assert r.member_names() == r.members
+
+
+def new_address(r):
+    *steps, verify = r.blocks(ADDRESS, 5)
+    r.at('m3', 'ip addr add 10.0.0.33/24 dev eth0')  # the kernel keeps choosing the first address for its connections
+    r.run_all(steps)
+    assert 'https://10.0.0.33:2380' in succeeds(r, verify)
+
+
+def restore(r, number, expected, lost=(), edit=lambda text: text):
+    block, old_revision = r.blocks(DISASTER, 4, 'Restore the cluster')[number], r.revision()
+    r.lose(*lost, restarts=True)
+    assert f', {expected.count("/registry/")} keys.' in r.restore(block._replace(text=edit(block.text)), () if lost else MEMBERS[1:])
+    assert '/registry/pods/prod/1' in r.run(r.blocks(DISASTER, 1, 'Verify')[0])
+    assert_restored(r, expected, old_revision)
+
+
+def point_in_time(r):
+    before, target = contents(r), r.quiet_time()
+    r.admin('cairnctl put /registry/in-the-snapshot 1')
+    r.assert_equal()
+    r.saved = contents(r)
+    save, = r.blocks(DISASTER, 1, 'Before you change anything')
+    r.run(save._replace(text=f'{save.text} || [ $? = 1 ]'))  # 1: warnings, such as a slow disk
+    r.admin(BAD_WRITES)
+    restore(r, 1, before, edit=lambda text: text.replace('-10m', target))
+
+
+def regret(r):
+    restore(r, 0, r.saved)
+
+
+def quorum_loss(r):
+    restore(r, 2, contents(r), MEMBERS[1:])
 
 
 def clone(r):
-    create, configure, verify, finish = r.blocks(CLONE, 4)
-    r.prepare('m4')
-    r.run(create)
-    r.run(configure)
+    copy, install, restore_file, verify = r.blocks(CLONE, 4)
+    r.run(copy)
+    r.run_at_home(install, 'm4')
+    r.run_at_home(restore_file, 'm4')
     assert '/registry/pods/prod/1' in r.run(verify)
-    r.run(finish)
-    assert r.at('m4', 'grep ^CAIRN_RESTORE /etc/default/cairn')[0] == 'CAIRN_RESTORE=latest\n'
-    r.at('m4', 'systemctl stop cairn')
-    r.admin('cairnctl backup status')
 
 
-@both_setups
-@covers(CLONE, LOST_CLUSTER, ENCRYPT)
-def test_everything_is_lost(t, setup):
-    r = start(t, setup, has_spare=True)
-    enable_backup(r)
-    clone(r)
-
-    move_aside, request, verify, restore, start_members = r.blocks(LOST_CLUSTER, 5)
-    before, old_revision = contents(r), revision(r)
-    lose(r, *r.members)
-    r.run(move_aside)
-    r.run(restore, on=r.members)
-    r.run(start_members)
-    assert_restored(r, before, old_revision)
-    r.admin('cairnctl backup wait')
-
+def encryption(r):
     *keys, restart, read, check = r.blocks(ENCRYPT, 7)
     r.run_all(keys)
     restart_one_by_one(r, restart)
@@ -358,32 +215,227 @@ def test_everything_is_lost(t, setup):
     r.run(read)
     assert r.admin('cairnctl backup get plain.db', ok=False)[2] != 0
     succeeds(r, check)
+    assert '--backup-key' in r.at('m1', 'cairnctl restore --yes --to latest', ok=False)[1]
 
-    before, old_revision = contents(r), revision(r)
-    lose(r, *r.members)
+
+def total_loss(r):
+    restore(r, 3, contents(r), MEMBERS, lambda text: f'{text} --backup-key=backup.key')
+
+
+def return_to_etcd(r):
+    inspect, install, export, switch, verify, version, _ = r.blocks(RETURN, 7)
+    r.admin(f'install -D {r.t.reference("3.7")["etcd"]} etcd-release/etcd; cairnctl quota --set 3GiB')
+    r.run_all([inspect, install])
     for name in r.members:
-        r.at(name, '''install -m 0400 -o cairn backup.key /run/cairn-backup.key
-                      echo CAIRN_RESTORE_KEY_FILE=/run/cairn-backup.key >> /etc/default/cairn''')
+        r.run_all([export, switch], on=[name])
+        succeeds(r, verify)
+        assert 'Cairn' not in r.run(version, on=[name])
+    assert {s['Status']['dbSizeQuota'] for s in r.json('endpoint', 'status')} == {3 << 30}
+
+
+def switch_back(r):
+    restart_one_by_one(r, r.blocks(RETURN, 1, 'Switch back to Cairn')[0])
+
+
+def findings(r):
+    report = json.loads(r.admin('cairnctl doctor -w json', ok=False)[0])
+    return [f for f in report['findings'] if f['severity'] in ('warning', 'critical') and f['identifier'] not in SPEED_FINDINGS]
+
+
+def assert_tls_is_enforced(r):
+    for url in (url for m in r.json('member', 'list')['members'] for url in m['clientURLs'] + m['peerURLs']):
+        assert url.startswith('https://'), url
+        # 35, 55 and 56: the port is open, and rejects a client without a certificate.
+        assert r.admin(f'curl -skf {url}/version', ok=False)[2] in (35, 55, 56), url
+    for name in r.members:
+        assert r.at(name, 'curl -sf http://localhost:2379/version || curl -sf http://localhost:2380/version', ok=False)[2] != 0
+
+
+def assert_backup_is_restorable(r, is_uploading):
+    if is_uploading:
+        r.admin('cairnctl backup wait')
+    out = r.admin('cairnutl backup get latest.db file:///srv/backups/prod $([ ! -e backup.key ] || echo --backup-key=backup.key); rm latest.db')[0]
+    assert f'revision {r.revision()} ' in out, out
+
+
+def follow(r, *pages):
+    for page in pages:
+        before = r.revision()
+        page(r)
+        r.wait_healthy()
+        r.assert_equal()
+        assert_tls_is_enforced(r)
+        assert r.revision() >= before
+        assert_backup_is_restorable(r, page != return_to_etcd)
+        until(f'doctor is clean after {page.__name__}', lambda: not findings(r), details=lambda: findings(r))
+        print(f'{page.__name__}: TLS is enforced, revision {r.revision()} is restorable, doctor is clean', flush=True)
+
+
+@covers(ADD, ADDRESS, CLONE, CORRUPTION, DISASTER, ENCRYPT, REMOVE, REPLACE, RETURN, UNDELETE, VERIFY)
+def test_the_pages_one_after_another(t):
+    t.reference('3.7')
+    r = Installed(t, (*MEMBERS, 'm4', 'm5'))
+    r.start_all()
+    follow(r, authentication, undelete, verify_and_roll_back, corruption, replacement, growing, shrinking, new_address,
+           point_in_time, regret, quorum_loss, clone, encryption, total_loss, return_to_etcd, switch_back)
+
+
+@pytest.mark.nightly
+@covers(CONTINUOUS)
+def test_the_pages_with_own_certificates(t):
+    t.reference('3.7')
+    r = Installed(t, setup=OWN)
+    r.start_all()
+    follow(r, enable_backup, authentication, undelete, verify_and_roll_back, corruption, replacement,
+           point_in_time, regret, quorum_loss, encryption, total_loss, return_to_etcd, switch_back)
+
+
+# ---- clusters with --initial-* ----
+
+def start_with_initial_flags(t, names=MEMBERS):
+    r = Run(t, BUILT_IN, names)
+    r.install_programs()
+    r.prepare_admin()
+    r.run_all(titled(ETCD_COMMANDS)[:2], on=names)
+    r.run_all(titled(ETCD_COMMANDS)[2:4])
+    authentication(r)
+    return r
+
+
+def snapshot_procedure(r):
+    certificate, save, status, move_aside, restore, start_members, verify = titled(ETCD_COMMANDS)[6:13]
+    r.run(certificate)
+    before = contents(r)
+    r.assert_equal()
+    r.run(save)
+    assert 'TOTAL KEYS' in r.run(status)
+    r.admin('cairnctl put /registry/after-the-backup 1')
+    old_revision = r.revision()
+    r.at('m1', 'cp /var/backups/snap-*.db /srv/snapshot.db')
+    r.lose('m1', 'm2')  # m3 keeps running, so that its data is moved aside
+    for name in r.members:
+        r.at(name, 'install -D /srv/snapshot.db /var/backups/snapshot.db')
+    # A different --initial-cluster on m1 splits the cluster into two healthy ones.
     r.run(move_aside)
-    r.run(request)
-    assert '/registry/pods/prod/1' in r.run(verify)
+    r.run(restore._replace(text=re.sub(r',m2=\S+', '', restore.text)))
+    r.run(restore, on=['m2', 'm3'])
+    r.run(start_members)
+    out, _, rc = r.at('m1', verify.text, ok=False)
+    assert rc == 2 and 'belongs to a different cluster' in out, out
+    assert len(set(re.findall(r'^ClusterID .*', out, re.M))) == 2, out
+
+    r.run(move_aside)
+    r.run(restore, on=r.members)
+    r.run(start_members)
+    keys = r.run(verify._replace(text=f'{verify.text} || [ $? = 1 ]'))  # 1: warnings, such as a slow disk
+    views = re.findall(r'^ClusterID .*', keys, re.M)
+    assert len(views) == 3 and len(set(views)) == 1 and views[0].count('Name') == 3, keys
+    assert keys.count('/registry/pods/prod/') == 5 and 'after-the-backup' not in keys, keys
+    assert_restored(r, before, old_revision)
+    r.at('m3', 'ls /var/lib/cairn/old-*/member/snap/db')
+
+
+def recover_procedure(r):
+    move_aside, _, start_members = r.blocks(ETCD_COMMANDS, 3, 'Restore a snapshot')
+    inspect, recover = r.blocks(ETCD_COMMANDS, 2, 'Recover from quorum loss')
+    before, old_revision = contents(r), r.revision()
+    r.lose('m2', 'm3')
+    r.admin('cairnctl snapshot save without-quorum.db')
+    until('doctor reports a critical finding', lambda: r.admin('cairnctl doctor', ok=False)[2] == 2)
+    assert 'last entry ' in r.run(inspect)
+    commands = re.findall(r'^ *(cairnutl snapshot restore recovered\.db --name (\S+) .*)$', r.run(recover), re.M)
+    assert [name for _, name in commands] == r.members, commands
+    r.run(move_aside)
+    for command, name in commands:
+        r.at(name, f'DATA_DIR={DATA}; {command}')
+    r.run(start_members)
     assert_restored(r, before, old_revision)
 
 
-@covers(RESTORE)
-def test_restore(t):
-    r = Installed(t)
-    r.start_all()
-    snapshot, point, disk, latest, verify = r.blocks(RESTORE, 5)
-    r.admin('cairnctl put /registry/one 1')
-    before, target = contents(r), r.quiet_time()
-    r.admin('cairnctl snapshot save snapshot.db; cairnctl put /registry/two 2; cairnctl backup wait')
-    for block, lost in ((point._replace(text=point.text.replace('-10m', target)), ()), (snapshot, ()), (disk, MEMBERS[1:]), (latest, MEMBERS)):
-        old_revision = revision(r)
-        r.lose(*lost, restarts=True)
-        assert ', 1 keys.' in r.restore(block, () if lost else MEMBERS[1:])
-        r.run(verify)
-        assert_restored(r, before, old_revision)
+def backup_procedure(r):
+    move_aside, restore_snapshot, start_members = r.blocks(ETCD_COMMANDS, 3, 'Restore a snapshot')
+    restore, = r.blocks(ETCD_COMMANDS, 1, 'Restore the continuous backup')
+    enable_backup(r)
+    before, old_revision = contents(r), r.revision()
+    r.run(move_aside)
+    r.run(restore, on=['m1', 'm2'])
+    err = r.at('m1', f'rm -r {DATA}; {restore.text}', ok=False)[1]
+    assert err.startswith('Error: m1 was already restored'), err
+    r.at('m2', f'rm -r {DATA}')
+    r.run(restore._replace(text=f'{restore.text} {err.split()[-1]}'), on=r.members)
+    r.run(start_members)
+    assert_restored(r, before, old_revision)
+
+    # The snapshot is older than the backup, and its bump is too small.
+    r.admin('cairnctl backup wait')
+    old_revision = r.revision()
+    r.run(move_aside)
+    r.run(restore_snapshot, on=r.members)
+    r.run(start_members)
+    r.wait_healthy()
+    r.admin(f'cairnctl watch k --rev={old_revision} > /dev/null 2>&1 & echo $! > watch.pid')
+    assert_backup_is_restorable(r, True)
+    until('doctor names the client', lambda: 'the client at 10.0.0.100' in str(findings(r)))
+    r.admin('kill $(cat watch.pid)')
+    until('one finding remains', lambda: [f['identifier'] for f in findings(r)] == ['writes-missing'], details=lambda: findings(r))
+    assert 'other watchers are stale' in str(findings(r))
+
+
+def member_procedures(r):
+    add, start, promote = r.blocks(ETCD_COMMANDS, 3, 'Add a member')
+
+    def settings(text):  # the members are printed in the order of their IDs
+        return [sorted(re.split('[",]', line)) for line in text.splitlines() if line.startswith('ETCD_')]
+
+    assert settings(r.run(add)) == settings(start.text)
+    r.run_all([start, promote])
+    assert len(r.member_names()) == 4
+    r.admin('cairnctl member remove m4')
+
+    r.site['m3'].kill()
+    r.at('m3', 'rm -rf /var/lib/cairn; install -d -m 0700 -o cairn -g cairn /var/lib/cairn')
+    r.at('m3', '''install -d -o cairn /var/lib/cairn/wal  # a separate WAL disk has survived
+                  echo old > /var/lib/cairn/wal/0000000000000000-0000000000000000.wal
+                  echo 'ETCD_WAL_DIR="/var/lib/cairn/wal"' >> /etc/default/cairn''')
+    r.admin('until cairnctl put /registry/two-of-three 2; do sleep 1; done')
+    r.run_all(r.blocks(ETCD_COMMANDS, 3, 'Replace a member'))
+    assert r.member_names() == r.members and 'true' not in r.admin('cairnctl member list')[0]
+
+    restart_one_by_one(r, r.blocks(ETCD_COMMANDS, 1, 'Switch to `CAIRN_JOIN`')[0])
+    r.run(r.blocks(REPLACE, 2)[0], on=['m2'])
+    r.assert_equal()
+
+
+@covers(CONTINUOUS, *((ETCD_COMMANDS, b.section) for b in titled(ETCD_COMMANDS) if b.section != 'Start with discovery'))
+def test_etcd_commands(t):
+    r = start_with_initial_flags(t, (*MEMBERS, 'm4'))
+    for procedure in (snapshot_procedure, recover_procedure, backup_procedure, member_procedures):
+        procedure(r)
+
+
+def test_force_new_cluster(t):
+    """etcd's procedure for quorum loss is not recommended, but must keep working for existing runbooks."""
+    r = start_with_initial_flags(t)
+    r.assert_equal()
+    before = contents(r)
+    r.lose('m2', 'm3')
+    _, err, rc = r.admin('cairnctl put x 1 --command-timeout=3s', ok=False)
+    assert rc != 0 and ('deadline exceeded' in err or 'timed out' in err), err
+    assert r.admin('cairnctl get /registry/ --prefix --consistency=s')[0] == before
+    r.at('m1', '''systemctl stop cairn
+                  echo ETCD_FORCE_NEW_CLUSTER=true >> /etc/default/cairn
+                  systemctl start cairn
+                  sed -i /FORCE_NEW_CLUSTER/d /etc/default/cairn''')
+    assert r.member_names() == ['m1']
+    assert contents(r) == before
+    r.at('m1', 'systemctl restart cairn')
+    printed = r.admin('cairnctl member add m2 --learner --peer-urls=https://10.0.0.2:2380')[0]
+    settings = '\n'.join(line for line in printed.splitlines() if line.startswith('ETCD_'))
+    r.at('m2', f"cat >> /etc/default/cairn <<'EOF'\n{settings}\nEOF\nsystemctl start cairn")
+    r.admin('cairnctl member promote m2')
+    assert r.member_names() == ['m1', 'm2']
+    assert contents(r) == before
+    r.assert_equal()
 
 
 def test_every_backup_problem_is_documented(t):

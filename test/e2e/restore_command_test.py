@@ -3,7 +3,8 @@
 import pytest
 
 from cairn_test import until
-from installed import DATA, Background, Installed
+from installed import Background, Installed
+from operations import DATA
 
 ID = r'cairnctl rejoin (\w+)\n'
 STATE = f'systemctl show -P MainPID cairn; ls -A {DATA}'

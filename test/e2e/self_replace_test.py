@@ -164,7 +164,7 @@ def test_leader_without_join_neither_admits_nor_promotes(t):
     lead(plain)
     m.env = {'GOFAIL_FAILPOINTS': 'beforePublishing=panic'}
     m.wipe().start().wait_for_reason('cairnctl move-leader')
-    assert c.listed() == before and 'recover-from-quorum-loss.md' in m.readiness()
+    assert c.listed() == before and 'disaster-recovery.md' in m.readiness()
     lead(other)
     assert m.process.wait(HANG_S) != 0
     lead(plain)

@@ -10,7 +10,7 @@ import pytest
 
 import reference
 from cairn_test import ROOT
-from operations import CLUSTER, MEMBERS, OWN, Run, both_setups, covers
+from operations import ETCD_COMMANDS, MEMBERS, OWN, OWN_CLUSTER, Run, both_setups, covers
 
 MIGRATE = 'how-to/migrate-from-etcd.md'
 RETURN = 'how-to/return-to-etcd.md'
@@ -49,14 +49,16 @@ def start_etcd(r, version):
     """Starts an etcd cluster with the addresses, certificates and settings from the document."""
     install_etcd(r, version)
     r.prepare_admin()
-    _, start, _ = r.blocks(CLUSTER, 3, 'Start the members')
+    settings, start, _ = r.blocks(ETCD_COMMANDS, 3, 'Start the members')
+    _, certificates, _, _, own, _ = r.blocks(OWN_CLUSTER, 6)
+    tls = own.text[own.text.index('ETCD_CERT_FILE'):own.text.rindex('\nEOF')]
 
     def as_etcd(text):
         return (text.replace('/etc/default/cairn', '/etc/default/etcd').replace('/etc/cairn', '/etc/etcd')
                 .replace('/var/lib/cairn', '/var/lib/etcd').replace('-o cairn -g cairn', '-o etcd -g etcd')
                 .replace('--no-block cairn', '--no-block etcd'))
 
-    for block in r.member_blocks():
+    for block in (certificates, settings._replace(text=settings.text.replace('CAIRN_PKI_DIR=/etc/cairn/pki', tls))):
         r.run(block._replace(text=as_etcd(block.text)), on=r.members)
     r.run(start._replace(text=as_etcd(start.text)))
 
@@ -108,7 +110,7 @@ def versions(r):
 
 def return_to_etcd(r, version):
     """Switches all members to the etcd that is installed."""
-    inspect, _, *settings, switch, verify, show_version, _ = r.blocks(RETURN, 8)
+    inspect, _, *settings, switch, verify, show_version, _ = r.blocks(RETURN, 7)
     assert f'"etcdcluster":"{version}.0"' in r.run(inspect)
     for name in leader_last(r):
         r.run_all(settings, on=[name])

@@ -1,23 +1,12 @@
 """The cluster that `cairnctl install` creates, on simulated machines with real systemd."""
 import contextlib
 import ctypes
-import json
 import re
 import time
 
-from cairn_test import ROOT, until
+from cairn_test import until
 from machines import ADMIN
-from operations import BUILT_IN, CLUSTER, HANG_S, INSTALL, MEMBERS, Run, note_executed
-
-# The machines have no ssh. They share /srv, where each gets a home directory.
-SCP = r'''cat > /usr/local/bin/scp <<'EOF'
-#!/bin/bash
-target=${3#root@10.0.0.}
-mkdir -p /srv/m${target%:*} && cp -r "$2" /srv/m${target%:*}/${target#*:}
-EOF
-chmod +x /usr/local/bin/scp; mkdir /srv/backups'''
-DATA = '/var/lib/cairn/default'
-RESTORE = 'how-to/restore.md'
+from operations import BUILT_IN, HANG_S, MEMBERS, Run, note_executed
 
 
 class Background:
@@ -48,37 +37,11 @@ class Background:
 
 
 class Installed(Run):
-    """Machines with Cairn installed, and without openssl."""
+    """Machines with real systemd, on which Cairn is installed."""
 
-    def __init__(self, t, names=MEMBERS):
-        super().__init__(t, BUILT_IN, names=names, has_systemd=True)
-        self.members = [name for name in names if name in MEMBERS]
-        self.run(self.blocks(INSTALL, 1)[0], on=[ADMIN, *names], cwd=str(ROOT))
-        for name in (ADMIN, *names):
-            self.at(name, 'rm /usr/bin/openssl; rm -r /etc/cairn')  # the packages do not create this directory
-        self.admin(SCP)
-
-    def start_all(self):
-        """Runs the seven commands, and configures the client. Returns the output of the last one."""
-        copy, install, bootstrap = self.blocks(CLUSTER, 3, 'Install the members')
-        self.prepare_admin()
-        self.run(copy)
-        for name in ('m1', 'm2'):
-            self.run(install._replace(mark=name), cwd=f'/srv/{name}')
-        return self.run(bootstrap, cwd='/srv/m3')
-
-    def json(self, *args):
-        return json.loads(self.admin(f'cairnctl {" ".join(args)} -w json')[0])
-
-    def revision(self):
-        return self.json('get', 'x')['header']['revision']
-
-    def lose(self, *names, restarts=False):
-        """Kills the members and destroys their data."""
-        for name in names:
-            self.site[name].kill()
-        for name in names:
-            self.at(name, f'rm -r {DATA}' + '; systemctl start --no-block cairn' * restarts)
+    def __init__(self, t, names=MEMBERS, setup=BUILT_IN):
+        super().__init__(t, setup, names=names, has_systemd=True)
+        self.install_programs()
 
     def restore(self, command, rejoining=('m2', 'm3')):
         """Runs a command or block on m1, and the command that it prints on `rejoining`. Returns its output."""

@@ -1,7 +1,7 @@
 """Simulated machines for running documented commands unchanged. Requires root.
 
 Each machine is a set of namespaces with its own file system (an in-memory overlay of the host's), processes, host
-name and address. Commands can install into /usr, write to /etc and use 10.0.0.1 to 10.0.0.4 without affecting the
+name and address. Commands can install into /usr, write to /etc and use 10.0.0.1 to 10.0.0.5 without affecting the
 host.
 
 systemctl.py emulates systemctl; all other programs are real. With CAIRN_SYSTEMD=1 or has_systemd, real systemd runs
@@ -21,7 +21,7 @@ from cairn_test import OUTER_ENV, ROOT, Skip, until
 HANG_S = 300
 BOOT_S = 60
 ADMIN = 'admin'
-ADDRESSES = {'m1': '10.0.0.1', 'm2': '10.0.0.2', 'm3': '10.0.0.3', 'm4': '10.0.0.4', ADMIN: '10.0.0.100'}
+ADDRESSES = {'m1': '10.0.0.1', 'm2': '10.0.0.2', 'm3': '10.0.0.3', 'm4': '10.0.0.4', 'm5': '10.0.0.5', ADMIN: '10.0.0.100'}
 
 # Runs as PID 1 of the new namespaces, and refuses to run elsewhere. The host's /dev is not bind-mounted, because
 # removing a directory that contains such a mount would delete the host's device nodes.

@@ -6,6 +6,7 @@ A test declares its pages with @covers(). An `sh` block without a title is not r
 """
 import collections
 import functools
+import json
 import os
 import pathlib
 import re
@@ -23,9 +24,18 @@ DIRECTORIES = ('get-started', 'how-to')
 INSTALL = 'get-started/install.md'
 CLUSTER = 'get-started/tls-cluster.md'
 OWN_CLUSTER = 'how-to/own-certificates.md'
+ETCD_COMMANDS = 'how-to/etcd-commands.md'
 BUILT_IN, OWN = 'built-in PKI', 'own certificates'
 MEMBERS = ('m1', 'm2', 'm3')
+DATA = '/var/lib/cairn/default'
 HANG_S = 120
+# The machines have no ssh. They share /srv, where each gets a home directory.
+SCP = r'''cat > /usr/local/bin/scp <<'EOF'
+#!/bin/bash
+target=${3#root@10.0.0.}
+mkdir -p /srv/m${target%:*} && cp -r "$2" /srv/m${target%:*}/${target#*:}
+EOF
+chmod +x /usr/local/bin/scp; mkdir -p /srv/backups'''
 
 # page: path below docs/. section: the nearest heading above the block. number: index among the page's `sh` blocks.
 # mark: the machine in the title, or None. setup: BUILT_IN, OWN, or None for both.
@@ -117,11 +127,8 @@ def for_member(text, name):
     """Rewrites m1's commands with the name and address of another member. The list of all members is unchanged."""
     if name == 'm1':
         return text
-    keep = r'm1=https://10\.0\.0\.1:2380'
-    text = re.sub(keep, '\0', text)
-    text = re.sub(r'\bm1\b', name, text)
-    text = re.sub(r'\b10\.0\.0\.1\b', ADDRESSES[name], text)
-    return text.replace('\0', 'm1=https://10.0.0.1:2380')
+    own = {'m1': name, '10.0.0.1': ADDRESSES[name]}
+    return re.sub(r'm1=(https://)?10\.0\.0\.1\b|\b(m1|10\.0\.0\.1)\b', lambda m: own.get(m[0], m[0]), text)
 
 
 # Runs `make install` on an overlay, which captures its changes and leaves the real tree untouched.
@@ -160,7 +167,8 @@ class Run:
     def __init__(self, t, setup, names=MEMBERS, install='PREFIX=/usr', **site):
         self.t, self.setup = t, setup
         self.site = Site(t, names, over_repo=configured(t, install) if os.getuid() == 0 else None, **site)
-        self.members = list(names)
+        self.members = [name for name in names if name in MEMBERS]
+        self.is_installed = False
         self.page = CLUSTER if setup == BUILT_IN else OWN_CLUSTER
 
     @staticmethod
@@ -207,35 +215,49 @@ class Run:
         make, *others = self.blocks(self.page, 1 if self.setup == BUILT_IN else 3, 'Create the certificates')
         self.run_all([make, *others[1:], *self.blocks(self.page, 1, 'Configure the client')])
 
-    def member_blocks(self):
-        """Returns the blocks that install a member's certificates and its settings. Run them with `on`."""
-        heading = 'Install the certificates' if self.setup == BUILT_IN else 'Create the certificates'
-        return next(b for b in titled(self.page, heading) if b.mark != ADMIN), titled(self.page, 'Start the members')[0]
+    def install_programs(self):
+        """Installs Cairn on all machines, once."""
+        if not self.is_installed:
+            self.run(self.blocks(INSTALL, 1)[0], on=list(self.site.machines), cwd=str(ROOT))
+            self.admin(SCP)
+        self.is_installed = True
 
-    def prepare(self, *names):
-        """Installs Cairn, the certificates and the settings on these machines, after prepare_admin()."""
-        install, = self.blocks(INSTALL, 1)
-        self.run(install, on=names, cwd=str(ROOT))
-        self.run_all(self.member_blocks(), on=names)
+    def run_at_home(self, block, *names):
+        """Runs the unchanged block on one machine after the other, where `scp` has put their files."""
+        return [self.run(block._replace(mark=name), cwd=f'/srv/{name}') for name in names][-1]
 
     def start_all(self):
-        """Installs Cairn and sets up the TLS cluster with the --initial-* settings, as most tests need first."""
-        self.site[ADMIN].sh('make install PREFIX=/usr', cwd=str(ROOT))
+        """Sets up the documented cluster, and writes one key. Returns the output of the command that creates it."""
+        self.install_programs()
         self.prepare_admin()
-        self.prepare(*self.members)
-        _, start, wait = self.blocks(CLUSTER, 3, 'Start the members')
-        self.run(start)
-        self.run(wait)
+        if self.setup == BUILT_IN:
+            copy, install, bootstrap = self.blocks(CLUSTER, 3, 'Install the members')
+            self.run(copy)
+            self.run_at_home(install, 'm1', 'm2')
+            out = self.run_at_home(bootstrap, 'm3')
+        else:
+            _, certificates, _, _, start, bootstrap = self.blocks(OWN_CLUSTER, 6)
+            self.run_all([certificates, start], on=self.members)
+            out = self.run(bootstrap)
         self.admin('cairnctl put /registry/one 1')
+        return out
+
+    def json(self, *args):
+        return json.loads(self.admin(f'cairnctl {" ".join(args)} -w json')[0])
+
+    def revision(self):
+        return self.json('get', 'x')['header']['revision']
+
+    def lose(self, *names, restarts=False):
+        """Kills the members and destroys their data."""
+        for name in names:
+            self.site[name].kill()
+        for name in names:
+            self.at(name, f'rm -r {DATA}' + '; systemctl start --no-block cairn' * restarts)
 
     def enable_authentication(self):
         """Runs the steps of the authentication page."""
         self.run_all(self.blocks('how-to/authentication.md', 7, 'Enable RBAC'))
-
-    @staticmethod
-    def settle():
-        """Waits, because a membership change requires that members have been connected for 5 s."""
-        time.sleep(6)
 
     def quiet_time(self):
         """Returns a time at which the cluster has its current contents, given that a restore may be 2 s early."""

@@ -15,7 +15,7 @@
 
 #define AUTOPILOT_NO_QUORUM_ADVICE                                                                 \
     "Start the members that still have their data. If most members have lost it, see "             \
-    "docs/how-to/recover-from-quorum-loss.md"
+    "docs/how-to/disaster-recovery.md"
 
 /* Decodes and validates a request. Returns 0, or an error if it is neither a complete request for
  * admission nor one of a learner. */

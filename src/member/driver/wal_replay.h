@@ -15,7 +15,7 @@
  * Run it on a copy of the data directory. The directory is modified and must never be used as a
  * member again, because its member ID would then have two histories.
  *
- * Thread: main. See test/unit/core/wal_replay_test.c; docs/how-to/recover-from-quorum-loss.md.
+ * Thread: main. See test/unit/core/wal_replay_test.c; docs/how-to/disaster-recovery.md.
  */
 #ifndef DRIVER_WAL_REPLAY_H
 #define DRIVER_WAL_REPLAY_H

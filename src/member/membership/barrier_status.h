@@ -53,7 +53,7 @@ struct restore_barrier_status {
     struct slice token;   /* of the staged new cluster; empty: none */
     struct slice problem; /* why the machine must not be part of a new cluster; empty: it may */
     struct slice markers; /* backup/restore/marker.h */
-    /* With BARRIER_STATUS_NOT_EMPTY. plan.members is the machine's list. */
+    /* With BARRIER_STATUS_NOT_EMPTY. plan.members is the list of a marked machine. */
     bool is_marked; /* a marker keeps its member from running */
     bool has_data;
     struct restore_position position;

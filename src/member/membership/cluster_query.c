@@ -262,7 +262,7 @@ void cluster_query_describe_outsider(const char *url, const char *added_settings
                "is running, and this machine is not one of its members. To join it, run `cairnctl "
                "member add %s --learner --peer-urls=%s` against it, start this machine with the "
                "settings that the command prints, and run `cairnctl member promote %s`. If it has "
-               "lost quorum, see docs/how-to/recover-from-quorum-loss.md. If both machines belong "
+               "lost quorum, see docs/how-to/disaster-recovery.md. If both machines belong "
                "to one new cluster, give them the same ETCD_INITIAL_CLUSTER and "
                "ETCD_INITIAL_CLUSTER_TOKEN",
                name, peer_urls, name);

@@ -24,10 +24,13 @@ static void collect_alarms(struct core *core, struct condition_set *set)
     }
 }
 
-static void collect_raft(const struct core *core, struct condition_set *set)
+static void collect_raft(const struct node *n, struct condition_set *set)
 {
     struct core_status st;
-    core_status(core, &st);
+    core_status(driver_core(n->parts.driver), &st);
+    if (st.leader != 0 && st.applied >= st.committed) {
+        service_stale_watches_raise(n->parts.service, set);
+    }
     condition_raise_if(set, CONDITION_NO_LEADER, st.leader == 0);
     condition_raise_if(set, CONDITION_LEARNER, st.raft.is_learner);
 }
@@ -152,7 +155,7 @@ void node_conditions(void *arg, struct condition_set *set)
         return;
     }
     collect_alarms(driver_core(driver), set);
-    collect_raft(driver_core(driver), set);
+    collect_raft(n, set);
     if (core_is_diverged(driver_core(driver)) && n->page_repair.marker != RESYNC_MARKER_DIVERGED) {
         condition_raise(set, CONDITION_DATA_DIVERGED,
                         "do not restart it yet: this is not recorded on its disk, so a restart "

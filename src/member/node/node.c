@@ -441,6 +441,7 @@ static int open_backup(struct node *n, struct buf *error)
         .base_age_s = c->backup_base_age_s,
         .piece_bytes = c->backup_piece_bytes,
         .retention = c->backup_retention,
+        .machines = c->driver.initial_cluster,
         .data_dir = c->driver.data_dir,
         .encrypt_to = c->backup_encrypt_to,
         .upstream = c->backup_upstream,

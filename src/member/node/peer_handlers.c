@@ -189,6 +189,7 @@ static void handle_join(void *arg, struct slice body, struct peer_request *r)
     }
 }
 
+/* The list of --join is left out, because the settings may have changed since the start. */
 static void handle_restore_status(void *arg, struct buf *out)
 {
     const struct node *n = arg;
@@ -198,7 +199,6 @@ static void handle_restore_status(void *arg, struct buf *out)
     restore_barrier_members_append(core_members(core), &voters, &learners);
     const struct restore_barrier_status status = {
         .name = slice_cstr(n->config.driver.name),
-        .plan.members = slice_cstr(n->config.has_join_list ? n->config.driver.initial_cluster : ""),
         .markers = buf_slice(&markers),
         .has_data = true,
         .position = {.cluster_id = core_cluster_id(core), .revision = (uint64_t)core_rev(core)},

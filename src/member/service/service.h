@@ -224,6 +224,9 @@ void service_conditions(const struct service *s, struct condition_set *out);
 
 /* Returns the number of open Watch streams. */
 size_t service_watch_stream_count(const struct service *s);
+/* Raises stale_caches if a watch has waited for a future revision for 5 s. Call it only on a member
+ * that is up to date. */
+void service_stale_watches_raise(struct service *s, struct condition_set *set);
 /* Returns the number of learners that this member has promoted as the leader. */
 uint64_t service_promotion_count(const struct service *s);
 

@@ -38,6 +38,7 @@ struct watches {
     struct list streams;
     size_t count;
     struct env_timer budget_timer; /* renews the budgets in the next loop iteration */
+    struct list ahead;             /* streams with a watch at a future revision, oldest first */
     struct list throttled;         /* streams paused until the create budget is renewed */
     struct list ended;             /* ended streams whose watches are not all removed yet */
     size_t creates_used;
@@ -66,7 +67,11 @@ struct watch_call {
     struct recheck recheck;
     uint64_t scan_epoch; /* for which `unchecked` counts */
     size_t unchecked;    /* watches at the front of stream.watchers */
-    bool is_paused;      /* requests are paused because the output is full */
+    /* One watch that began at a future revision, or NULL. See service_stale_watches_raise. */
+    const struct client_watch *ahead;
+    struct list_node ahead_node;
+    uint64_t ahead_since_ms;
+    bool is_paused; /* requests are paused because the output is full */
 };
 
 struct client_watch {
@@ -475,6 +480,46 @@ static const char *permission_error(struct watch_call *wc, const struct wire_wat
     return denial_text(err);
 }
 
+/* ---- watches that are ahead of the store ---- */
+
+static void ahead_record(struct watch_call *wc, const struct client_watch *cw)
+{
+    if (wc->ahead == NULL && cw->start_rev > current_rev(wc) + 1) {
+        wc->ahead = cw;
+        wc->ahead_since_ms = env_mono_ms(driver_env(wc->watches->service->driver));
+        list_push_back(&wc->watches->ahead, &wc->ahead_node);
+    }
+}
+
+static void ahead_forget(struct watch_call *wc)
+{
+    wc->ahead = NULL;
+    list_remove(&wc->ahead_node);
+}
+
+void service_stale_watches_raise(struct service *s, struct condition_set *set)
+{
+    enum { LAG_MAX_MS = 5000 }; /* a client may come from a member that is ahead of this one */
+    while (!list_is_empty(&s->watches->ahead)) {
+        struct watch_call *wc =
+            LIST_ENTRY(list_first(&s->watches->ahead), struct watch_call, ahead_node);
+        if (wc->ahead->start_rev <= current_rev(wc) + 1) {
+            ahead_forget(wc);
+            continue;
+        }
+        if (env_mono_ms(driver_env(s->driver)) - wc->ahead_since_ms >= LAG_MAX_MS) {
+            condition_raise(
+                set, CONDITION_STALE_CACHES,
+                "the client at %s watches from revision %lld, but this member is at %lld",
+                grpc_call_peer(wc->call), (long long)wc->ahead->start_rev,
+                (long long)current_rev(wc));
+        }
+        return;
+    }
+}
+
+/* ---- starting and ending a watch ---- */
+
 static void create(struct watch_call *wc, struct wire_watch_req *req)
 {
     if (req->key.len == 0) {
@@ -502,6 +547,7 @@ static void create(struct watch_call *wc, struct wire_watch_req *req)
     cw->w.no_put = req->no_put;
     cw->w.no_delete = req->no_delete;
     cw->w.accepts_blocks = true;
+    ahead_record(wc, cw);
     map_put(&wc->by_id, (uint64_t)cw->id, cw);
     watcher_add(wc->watches->hub, &wc->stream, &cw->w, req->key, req->range_end, req->start_rev);
     struct wire_watch_resp r = response_make(wc, cw->id, current_rev(wc));
@@ -519,6 +565,9 @@ static void watch_end(struct watch_call *wc, struct client_watch *cw)
 {
     if (cw->wants_progress && --wc->progress_watches == 0) {
         exec_of(wc->watches)->ops->timer_stop(exec_of(wc->watches), &wc->progress);
+    }
+    if (wc->ahead == cw) {
+        ahead_forget(wc);
     }
     quota_release(wc, cw->weight);
     watcher_remove(wc->watches->hub, &cw->w);
@@ -621,6 +670,9 @@ static void call_end(struct watch_call *wc)
     map_deinit(&wc->by_id);
     *call_slot(call) = NULL;
     wc->call = NULL;
+    if (wc->ahead != NULL) {
+        ahead_forget(wc);
+    }
     wc->stream.is_blocked = true; /* stops event delivery */
     list_push_back(&watches->ended, &wc->queue_node);
     ended_remove(watches);
@@ -714,6 +766,7 @@ void watches_create(struct service *s)
     watches->service = s;
     watches->hub = driver_watch_hub(s->driver);
     list_init(&watches->streams);
+    list_init(&watches->ahead);
     list_init(&watches->throttled);
     list_init(&watches->ended);
     watches->budget_timer.fire = on_budget_timer;

@@ -199,7 +199,7 @@ static int repository_write(struct manual_restore *m)
     }
     int err = m->facts.is_staged ? backup_reservation_claim(&st->fetch, &r, &cause)
                                  : backup_reservation_probe(&st->fetch, startup_random(st), &cause);
-    if (err == ERR_EXISTS) {
+    if (err == ERR_EXISTS || err == ERR_LOCKED) {
         buf_append_slice(st->error, buf_slice(&cause));
     } else if (err != 0) {
         err = repository_failure(m, "write to", buf_cstr(&cause));

@@ -50,7 +50,7 @@ static const char *const messages[STARTUP_ROW_COUNT] = {
         "this member "
         "instead of restoring: run `cairnctl member replace {name}` against the other members and "
         "follow its instructions. If the other members have lost quorum, see "
-        "docs/how-to/recover-from-quorum-loss.md",
+        "docs/how-to/disaster-recovery.md",
     [STARTUP_ROW_PEER_STARTS_EMPTY] =
         "{peer_url} is starting a new, empty cluster, but this machine {objection}. To restore, "
         "stop that member, remove its data directory, and check its CAIRN_RESTORE and its "
@@ -85,7 +85,8 @@ static const char *const messages[STARTUP_ROW_COUNT] = {
                                         "own restore failed and will be retried: {failure}",
     [STARTUP_ROW_WAIT_BACKUP_EXISTS] =
         "{repo_url} contains a backup up to {newest}. If any member still has its disk, start or "
-        "recover that member. Otherwise set CAIRN_RESTORE=latest on every machine",
+        "recover that member. Otherwise run `cairnctl restore --to latest` on one machine, or set "
+        "CAIRN_RESTORE=latest on every machine",
     [STARTUP_ROW_WAIT_REPO_UNREACHABLE] = "The backup repository cannot be read: {repo_detail}",
     [STARTUP_ROW_WAIT_REPO_UNUSABLE] = NO_POINT "contains {repo_detail}. " CHECK_KEYS,
     [STARTUP_ROW_WAIT_MACHINES] = "A new cluster needs all listed machines",

@@ -185,6 +185,7 @@ static int reserve(struct startup *st, struct buf *error)
                                          st->staged.attempt};
     buf_append_cstr(error, "cannot record the restore in the repository: ");
     int err = backup_reservation_claim(startup_reservation_repo(st), &r, error);
+    err = err == ERR_LOCKED ? ERR_EXISTS : err;
     if (err != 0 && err != ERR_EXISTS && st->options.start_revision == r.start_revision) {
         log_warn("the restore is not recorded in the repository; use a higher "
                  "CAIRN_RESTORE_START_REVISION for the next restore",

@@ -24,7 +24,7 @@
 /* Advice appended to errors about an unusable database. */
 #define DB_GENERATION_RECOVERY_HINT                                                                \
     "replace the member with `cairnctl member replace`. If the cluster has no quorum or no other " \
-    "member, see docs/how-to/recover-from-quorum-loss.md#if-the-surviving-disk-is-corrupt"
+    "member, see docs/how-to/disaster-recovery.md#if-the-surviving-disk-is-corrupt"
 
 /* The options, and everything that they point to, must outlive the generation. */
 struct db_generation_options {

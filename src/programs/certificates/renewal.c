@@ -471,3 +471,8 @@ void cert_renewal_destroy(struct cert_renewal *p)
     buf_deinit(&p->published.problem);
     mem_free(p);
 }
+
+const struct strv *cert_renewal_hosts(const struct cert_renewal *p, bool is_peer)
+{
+    return &p->identities[is_peer ? PKI_PEER_CA : PKI_CLIENT_CA].request.hosts;
+}

@@ -34,6 +34,9 @@ void cert_renewal_destroy(struct cert_renewal *p);
  * cert_renewal_run updates. Returns NULL if `p` is NULL. */
 const struct tls_texts *cert_renewal_texts(const struct cert_renewal *p, bool is_peer);
 
+/* Returns the hosts in the certificate of the peer or client port. `p` owns them. */
+const struct strv *cert_renewal_hosts(const struct cert_renewal *p, bool is_peer);
+
 /* Rereads the CAs and replaces the member's certificates if necessary. Logs a failure and keeps the
  * current ones. Blocks. Thread: a worker; never concurrently with cert_renewal_publish. */
 void cert_renewal_run(struct cert_renewal *p);

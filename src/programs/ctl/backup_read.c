@@ -7,6 +7,7 @@
 
 #include "utl/backup_cmd.h"
 #include "utl/cmds.h"
+#include "utl/utl.h"
 #include "os/os.h"
 
 enum { UPLOAD_WAIT_MS = 5000 };
@@ -67,6 +68,7 @@ int ctl_backup_prepare(struct ctl *c, size_t url_index)
     bool is_relative = to != NULL && slice_has_prefix(to->text, SLICE_LIT("-"));
     adopt_key_flag(c->cli);
     int rc = ctl_apply_env(c);
+    utl_log_plainly(LOG_INFO);
     if (rc == 0 && backup_cmd_resolve_time(c->env, c->cli, &c->fail.text) != 0) {
         rc = CLI_RC_BAD_ARGS;
     }

@@ -368,11 +368,10 @@ const struct doctor_check doctor_checks[] = {
      .unit = DOCTOR_COUNT,
      .message = "too few voting members respond for a quorum ($V more needed); without a quorum, "
                 "writes fail",
-     .remedy =
-         "Start the unreachable members. Before you stop any member, run `cairnctl snapshot "
-         "save FILE` against one that responds. If they are permanently lost, run `cairnutl "
-         "recover DATA-DIR` on a surviving member, as docs/how-to/recover-from-quorum-loss.md "
-         "describes."},
+     .remedy = "Start the unreachable members. Before you stop any member, run `cairnctl snapshot "
+               "save FILE` against one that responds. If they are permanently lost, run `cairnctl "
+               "restore --from-disk` on a surviving member, or `cairnutl recover` if it has no "
+               "--join. See docs/how-to/disaster-recovery.md."},
     {"endpoint", DOCTOR_CRITICAL, "endpoint_unreachable", .measure_member = is_unknown_endpoint,
      .migration = DOCTOR_MIGRATION_UNVERIFIED, .message = "$R", .remedy = "$A"},
     {"member", DOCTOR_WARNING, "member_unreachable", .measure_member = is_unreachable,

@@ -192,7 +192,8 @@ static void explain_unreachable(const struct error_hint_input *t, struct buf *te
 #define QUORUM                                                                                     \
     "  A majority of the members must be running and connected to each other.\n"                   \
     "  Run `cairnctl doctor` to find the unreachable members, and start them.\n"                   \
-    "  If a majority is permanently lost, see `cairnutl recover --help`.\n"
+    "  If a majority is permanently lost, see `cairnctl restore --help`. Without --join, see "     \
+    "`cairnutl recover --help`.\n"
 #define SHOW_PERMISSIONS                                                                           \
     "  Show the user's permissions: `cairnctl --user=root user get NAME --detail`.\n"              \
     "  If the certificate's common name is not a user, see `cairnctl user add --help`.\n"          \

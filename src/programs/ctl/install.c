@@ -117,7 +117,7 @@ static int client_configure(struct install_plan *p)
 
 /* A member with data is never restarted, because the others may be restarting too. A
  * waiting machine always is, because its process may have older settings than the files. */
-static int service_start(struct install_plan *p)
+static int unit_start(struct install_plan *p)
 {
     struct ctl *c = p->c;
     bool is_changed = p->file_count > 0;
@@ -295,7 +295,7 @@ int ctl_run_install(struct cli_ctx *ctx)
     rc = rc != 0 ? rc : connection_prepare(&plan);
     rc = rc != 0 ? rc : files_write(&plan);
     rc = rc != 0 ? rc : client_configure(&plan);
-    rc = rc != 0 ? rc : service_start(&plan);
+    rc = rc != 0 ? rc : unit_start(&plan);
     rc = rc != 0 ? rc : start_await(&plan);
     rc = rc != 0 ? rc : cluster_create(&plan);
     install_plan_deinit(&plan);

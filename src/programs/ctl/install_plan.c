@@ -120,7 +120,7 @@ static int settings_read(struct install_plan *p)
                       "%s is set in " MEMBER_SETTINGS_FILE " or " ETCD_SETTINGS_FILE
                       ", and conflicts "
                       "with this installation. Remove it, or configure the member manually: see "
-                      "docs/how-to/self-replacing-members.md",
+                      "docs/how-to/own-certificates.md",
                       conflicts[i]);
         }
     }

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `pki init`, `pki issue` and `pki export`. They never contact a cluster or replace a file.
+ * `pki init` and `pki issue`. They never contact a cluster or replace a file.
  */
 #include "ctl/pki_cmd.h"
 
@@ -91,21 +91,14 @@ static int create_file(struct ctl *c, const char *path, struct slice content, ui
     return rc;
 }
 
-struct new_file {
-    const char *name;
-    struct slice content;
-    uint32_t mode;
-};
-
-/* Creates all of the files in `dir`, or none. Creates `dir` with `dir_mode` if it is missing. */
-static int create_files(struct ctl *c, const char *dir, uint32_t dir_mode,
-                        const struct new_file *files, size_t count)
+int ctl_pki_files_create(struct ctl *c, const char *dir, uint32_t dir_mode,
+                         const struct ctl_pki_file *files, size_t count)
 {
     struct env_disk *d = c->env->disk;
     size_t created = 0;
     int rc = file_status(c, "create", dir, env_mkdir_all(d, dir, dir_mode));
     while (rc == 0 && created < count) {
-        const struct new_file *f = &files[created];
+        const struct ctl_pki_file *f = &files[created];
         rc = create_file(c, ctl_pki_path(c, "%s/%s", dir, f->name), f->content, f->mode);
         created += rc == 0;
     }
@@ -117,9 +110,10 @@ static int create_files(struct ctl *c, const char *dir, uint32_t dir_mode,
 
 static int create_pair(struct ctl *c, const char *dir, const char *name, const struct pki_pair *p)
 {
-    const struct new_file files[] = {{ctl_pki_path(c, "%s.key", name), buf_slice(&p->key), 0600},
-                                     {ctl_pki_path(c, "%s.crt", name), buf_slice(&p->cert), 0644}};
-    return create_files(c, dir, 0700, files, ARRAY_LEN(files));
+    const struct ctl_pki_file files[] = {
+        {ctl_pki_path(c, "%s.key", name), buf_slice(&p->key), 0600},
+        {ctl_pki_path(c, "%s.crt", name), buf_slice(&p->cert), 0644}};
+    return ctl_pki_files_create(c, dir, 0700, files, ARRAY_LEN(files));
 }
 
 int ctl_pki_write_ca(struct ctl *c, const char *dir, enum pki_side side, const struct pki_pair *ca)
@@ -273,10 +267,10 @@ static int write_pkcs12(struct ctl *c, const char *dir, const char *name,
     append_random(c, PASSWORD_BYTES, &password);
     int rc =
         ctl_pki_status(c, pki_pair_to_pkcs12(pair, name, buf_cstr(&password), &der, &c->fail.text));
-    const struct new_file files[] = {
+    const struct ctl_pki_file files[] = {
         {ctl_pki_path(c, "%s.p12", name), buf_slice(&der), 0600},
         {ctl_pki_path(c, "%s.p12.crt", name), buf_slice(&pair->cert), 0644}};
-    rc = rc != 0 ? rc : create_files(c, dir, 0700, files, ARRAY_LEN(files));
+    rc = rc != 0 ? rc : ctl_pki_files_create(c, dir, 0700, files, ARRAY_LEN(files));
     if (rc == 0) {
         buf_printf(
             &c->out,
@@ -332,100 +326,6 @@ static int run_issue(struct cli_ctx *ctx)
     return rc != 0 ? rc : issue(c, ca_dir, out_dir, &r);
 }
 
-/* ---- export ---- */
-
-struct export
-{
-    struct pki_ca *cas[PKI_SIDES];
-    struct pki_pair pairs[PKI_SIDES];
-    int64_t expiry_s; /* the earlier one of the two certificates */
-};
-
-/* etcd's JSON gateway connects to its own client port with the server certificate, so that one
- * needs clientAuth too. It has no common name, and therefore is never a user. */
-static int issue_for_etcd(struct ctl *c, const char *dir, struct pki_request r, struct export *e)
-{
-    struct env_disk *d = c->env->disk;
-    struct buf *error = &c->fail.text;
-    int err = pki_ca_read(d, dir, PKI_CLIENT_CA, &e->cas[PKI_CLIENT_CA], error);
-    if (err == 0) {
-        bool is_shared = pki_ca_is_shared(d, dir, e->cas[PKI_CLIENT_CA]);
-        err = pki_ca_read(d, dir, is_shared ? PKI_CLIENT_CA : PKI_PEER_CA, &e->cas[PKI_PEER_CA],
-                          error);
-    }
-    e->expiry_s = r.now_s + r.validity_s;
-    for (enum pki_side side = 0; err == 0 && side < PKI_SIDES; side++) {
-        int64_t ca_expiry_s = pki_ca_expiry_s(e->cas[side]);
-        e->expiry_s = ca_expiry_s < e->expiry_s ? ca_expiry_s : e->expiry_s;
-        r.is_anonymous = side == PKI_CLIENT_CA;
-        err = pki_issue(e->cas[side], &r, &e->pairs[side], error);
-    }
-    return ctl_pki_status(c, err);
-}
-
-static int write_export(struct ctl *c, const char *dir, const struct export *e)
-{
-    const struct new_file files[] = {
-        {"ca.crt", pki_ca_bundle(e->cas[PKI_CLIENT_CA]), 0644},
-        {"member.crt", buf_slice(&e->pairs[PKI_CLIENT_CA].cert), 0644},
-        {"member.key", buf_slice(&e->pairs[PKI_CLIENT_CA].key), 0600},
-        {"peer-ca.crt", pki_ca_bundle(e->cas[PKI_PEER_CA]), 0644},
-        {"peer.crt", buf_slice(&e->pairs[PKI_PEER_CA].cert), 0644},
-        {"peer.key", buf_slice(&e->pairs[PKI_PEER_CA].key), 0600},
-    };
-    return create_files(c, dir, 0755, files, ARRAY_LEN(files));
-}
-
-static void print_export(struct ctl *c, const char *dir, const struct export *e)
-{
-    char expiry[BACKUP_RFC3339_BYTES];
-    backup_time_rfc3339(e->expiry_s, expiry);
-    buf_printf(&c->out,
-               "# The certificates expire at %s and are not renewed automatically.\n"
-               "# Make etcd's user the owner of the files, and use these settings:\n"
-               "ETCD_CERT_FILE=%s/member.crt\n"
-               "ETCD_KEY_FILE=%s/member.key\n"
-               "ETCD_TRUSTED_CA_FILE=%s/ca.crt\n"
-               "ETCD_CLIENT_CERT_AUTH=true\n"
-               "ETCD_PEER_CERT_FILE=%s/peer.crt\n"
-               "ETCD_PEER_KEY_FILE=%s/peer.key\n"
-               "ETCD_PEER_TRUSTED_CA_FILE=%s/peer-ca.crt\n"
-               "ETCD_PEER_CLIENT_CERT_AUTH=true\n",
-               expiry, dir, dir, dir, dir, dir, dir);
-    if (pki_ca_count(e->cas[PKI_CLIENT_CA]) > 1 || pki_ca_count(e->cas[PKI_PEER_CA]) > 1) {
-        buf_append_cstr(&c->err,
-                        "Warning: the files trust several CAs, as during a CA rotation. `cairnctl "
-                        "pki rotate-ca` cannot continue while a member runs etcd. If possible, "
-                        "finish the rotation first, and export again.\n");
-    }
-}
-
-static int run_export(struct cli_ctx *ctx)
-{
-    struct ctl *c = ctl_of(ctx);
-    const char *dir = ctl_cstr(c, ctx->args[0]), *hosts = ctl_cstr(c, cli_text(ctx, "hosts"));
-    if (dir[0] == '\0' || hosts[strspn(hosts, ",")] == '\0') {
-        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
-                        "pki export needs a directory, and --hosts with the hosts of the member's "
-                        "client and peer URLs");
-    }
-    struct pki_request r = {.role = PKI_PEER, .name = PKI_MEMBER_NAME, .now_s = ctl_pki_now_s(c)};
-    struct export e = {0};
-    int rc = ctl_pki_status(c, pki_hosts_add_list(&r.hosts, hosts, "hosts", &c->fail.text));
-    rc = rc != 0 ? rc : ctl_pki_validity(c, "validity", &r.validity_s);
-    rc = rc != 0 ? rc : issue_for_etcd(c, ctl_cstr(c, cli_text(ctx, "pki-dir")), r, &e);
-    rc = rc != 0 ? rc : write_export(c, dir, &e);
-    if (rc == 0) {
-        print_export(c, dir, &e);
-    }
-    for (size_t side = 0; side < PKI_SIDES; side++) {
-        pki_ca_destroy(e.cas[side]);
-        pki_pair_deinit(&e.pairs[side]);
-    }
-    strv_deinit(&r.hosts);
-    return rc;
-}
-
 /* ---- commands ---- */
 
 #define DIR_FLAG                                                                                   \
@@ -452,8 +352,10 @@ static const struct cli_flag issue_flags[] = {
 
 static const struct cli_flag export_flags[] = {
     {"hosts", 0, CLI_STRING, NULL,
-     "IP addresses and DNS names of the member, comma-separated (required)"},
-    {"pki-dir", 0, CLI_STRING, "/etc/cairn/pki", "a member's --pki-dir, or pki/member"},
+     "IP addresses and DNS names of the member, comma-separated; issues only certificates, on any "
+     "machine"},
+    {"pki-dir", 0, CLI_STRING, "/etc/cairn/pki",
+     "with --hosts: a member's --pki-dir, or pki/member"},
     {"validity", 0, CLI_DURATION, "8760h", "lifetime of the certificates"},
     {.name = NULL},
 };
@@ -495,19 +397,19 @@ const struct cli_cmd ctl_pki_cmds[] = {
      .args = CLI_ARGS_ONE,
      .run = run_issue},
     {.use = "export <directory>",
-     .brief = "Write a member's certificates as files, for a return to etcd",
+     .brief = "Write a member's certificates and settings as files, for a return to etcd",
      .detail =
-         "Issues certificates for --hosts and the loopback addresses. Writes ca.crt, member.crt, "
-         "member.key, "
-         "peer-ca.crt, peer.crt and peer.key to the directory, and prints etcd's settings for "
-         "them. "
+         "Run it as root on a member. It writes ca.crt, member.crt, member.key, peer-ca.crt, "
+         "peer.crt and peer.key to the directory, and etcd's complete settings to etcd.env there. "
+         "With the built-in PKI it issues the certificates, and otherwise it copies them. With "
+         "--hosts, it only issues certificates and prints their settings. "
          "It never writes a CA key, and never overwrites a file.\n\n"
          "peer.crt has the common name cairn:member. member.crt has none, so it is not a user. "
          "The certificates are not renewed automatically.",
-     .example = "  @ pki export /etc/etcd/pki --hosts=10.0.0.1",
+     .example = "  @ pki export /etc/etcd/pki",
      .flags = export_flags,
      .args = CLI_ARGS_ONE,
-     .run = run_export},
+     .run = ctl_run_pki_export},
     {.use = "rotate-ca [trust|switch|retire|finish|cancel]",
      .brief = "Replace both CAs without downtime, in four steps",
      .detail = "Runs one step of a CA rotation in --dir, and prints what to do next. Without an "

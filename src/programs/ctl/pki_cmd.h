@@ -45,4 +45,16 @@ MUST_USE int ctl_pki_create_dir(struct ctl *c, const char *path,
 /* Runs `pki rotate-ca`. */
 int ctl_run_pki_rotate_ca(struct cli_ctx *ctx);
 
+struct ctl_pki_file {
+    const char *name;
+    struct slice content;
+    uint32_t mode;
+};
+
+/* Creates all files in `dir`, or none. Creates a missing `dir` with `dir_mode`. */
+MUST_USE int ctl_pki_files_create(struct ctl *c, const char *dir, uint32_t dir_mode,
+                                  const struct ctl_pki_file *files, size_t count);
+/* Runs `pki export`. */
+int ctl_run_pki_export(struct cli_ctx *ctx);
+
 #endif

@@ -15,7 +15,6 @@
 #include "base/log.h"
 #include "certificates/renewal.h"
 #include "certificates/server_tls.h"
-#include "config/sources.h"
 #include "ctl/pki_cmd.h"
 #include "ctl/service.h"
 #include "os/os.h"
@@ -174,25 +173,6 @@ static int restart(void *arg, struct buf *error)
 
 /* ---- the member's settings ---- */
 
-static int flags_load(struct restore *r, struct buf *error)
-{
-    struct flags *f = &r->flags;
-    const char *file = config_file_path(f);
-    if (file == NULL ? config_load_environment(f, error) >= 0
-                     : config_load_file(f, r->env->disk, file, error) >= 0 ||
-                           config_load_extension_variables(f, error) >= 0) {
-        return ERR_INVALID;
-    }
-    if (flag_text(f, FLAG_ID_JOIN)[0] == '\0') {
-        buf_append_cstr(
-            error, "CAIRN_JOIN is not set. Run the command on a member of a cluster with --join. "
-                   "For other clusters, see docs/how-to/snapshot-backup-and-restore.md");
-        return ERR_INVALID;
-    }
-    int err = config_expand_join(f, error);
-    return err != 0 ? err : config_check(f, false, error);
-}
-
 /* The command is a peer of its own machine too, whose name may resolve to a loopback address. */
 static int tls_open(struct restore *r, struct buf *error)
 {
@@ -216,26 +196,29 @@ static int tls_open(struct restore *r, struct buf *error)
 static int settings_load(struct restore *r)
 {
     static const struct node_host host = {.append_errno = os_append_errno};
-    struct buf cause = BUF_INIT;
+    struct ctl *c = r->c;
     if (r->uses_service && !ctl_is_root()) {
         return FAIL(r, "this command restarts cairn.service. Run it as root");
     }
     bool has_own = !r->uses_service &&
                    (os_getenv("CAIRN_JOIN") != NULL || os_getenv("ETCD_CONFIG_FILE") != NULL);
-    if (!has_own && ctl_service_environment_adopt(r->c) != 0) {
-        buf_append_cstr(&r->c->advice, "  With another supervisor, export the member's ETCD_* and "
-                                       "CAIRN_* settings, and add --no-service.\n");
+    if (!has_own && ctl_service_environment_adopt(c) != 0) {
+        buf_append_cstr(&c->advice, "  With another supervisor, export the member's ETCD_* and "
+                                    "CAIRN_* settings, and add --no-service.\n");
         return CLI_RC_ERROR;
     }
-    int err = os_env_create(NULL, &r->env);
-    err = err != 0 ? err : flags_load(r, &cause);
-    err = err != 0 ? err : config_build(&r->flags, "", &r->config, &cause);
+    int rc = ctl_service_config_build(c, &r->flags, &r->config);
+    if (rc == 0 && !r->config.server.member.has_join_list) {
+        rc = FAIL(r,
+                  "CAIRN_JOIN is not set for this machine's member. Run the command on a member of "
+                  "a cluster with --join. For other clusters, see docs/how-to/etcd-commands.md");
+    }
+    if (rc == 0 && os_env_create(NULL, &r->env) != 0) {
+        rc = FAIL(r, "cannot start the event loop");
+    }
     r->config.server.member.env = r->env;
     r->config.server.member.host = &host;
-    err = err != 0 ? err : tls_open(r, &cause);
-    int rc = err == 0 ? 0 : FAIL(r, "cannot use the member's settings: %s", buf_cstr(&cause));
-    buf_deinit(&cause);
-    return rc;
+    return rc != 0 ? rc : ctl_pki_status(c, tls_open(r, &c->fail.text));
 }
 
 static int restore_open(struct restore *r, struct ctl *c)

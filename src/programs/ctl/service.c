@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/service.h"
 
+#include "config/sources.h"
 #include "ctl/pki_cmd.h"
 #include "os/os.h"
 #include "utl/settings.h"
@@ -150,5 +151,22 @@ int ctl_service_environment_adopt(struct ctl *c)
     buf_wipe(&unit);
     buf_wipe(&assignments);
     buf_wipe(&files);
+    return rc;
+}
+
+int ctl_service_config_build(struct ctl *c, struct flags *f, struct config *out)
+{
+    struct buf cause = BUF_INIT;
+    const char *file = config_file_path(f);
+    bool is_loaded = file == NULL ? config_load_environment(f, &cause) < 0
+                                  : config_load_file(f, c->env->disk, file, &cause) < 0 &&
+                                        config_load_extension_variables(f, &cause) < 0;
+    int err = is_loaded ? config_expand_join(f, &cause) : ERR_INVALID;
+    err = err != 0 ? err : config_check(f, false, &cause);
+    err = err != 0 ? err : config_build(f, "", out, &cause);
+    int rc = err == 0 ? 0
+                      : cli_fail(&c->fail, CLI_RC_ERROR, "cannot use the member's settings: %s",
+                                 buf_cstr(&cause));
+    buf_deinit(&cause);
     return rc;
 }

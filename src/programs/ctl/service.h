@@ -1,12 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The systemd service of this machine's member, for `install`, `restore` and `rejoin`.
+ * The systemd service of this machine's member, for `install`, `restore`, `rejoin` and `pki export`.
  *
  * Functions return 0, or an exit status with ctl.fail set. Thread: main.
  */
 #ifndef CTL_SERVICE_H
 #define CTL_SERVICE_H
 
+#include "config/config.h"
 #include "ctl/ctl.h"
 
 #define SERVICE_STATE_DIR "/var/lib/cairn"
@@ -23,5 +24,8 @@ MUST_USE int ctl_service_unit_read(struct ctl *c, struct buf *out);
 /* Replaces this process's ETCD_* and CAIRN_* variables with the environment of cairn.service.
  * Source: Environment= and EnvironmentFile= in systemd.exec(5), without escapes. */
 MUST_USE int ctl_service_environment_adopt(struct ctl *c);
+/* Builds the member's configuration from this process's environment, as the server does. `f` is
+ * initialized. The caller frees it and *out, also after a failure. */
+MUST_USE int ctl_service_config_build(struct ctl *c, struct flags *f, struct config *out);
 
 #endif

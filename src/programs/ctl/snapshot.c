@@ -321,8 +321,8 @@ int ctl_run_snapshot_save(struct cli_ctx *ctx)
     buf_printf(&part, "%s.part", s.path);
     s.part = ctl_cstr(c, buf_slice(&part));
     buf_deinit(&part);
-    if (!c->is_etcd_name && os_is_tty(OS_STDERR)) {
-        log_level_set(LOG_WARN); /* a terminal shows the progress and the result instead */
+    if (!c->is_etcd_name && !cli_bool(ctx, "debug")) {
+        utl_log_plainly(LOG_WARN);
     }
     rc = c->endpoint_count > 1 ? save_from_any(&s) : save_from_one(&s);
     if (rc == CLI_RC_BAD_CONNECTION || rc == CLI_RC_ERROR) {

@@ -204,7 +204,7 @@ static void unusable_with_join(const struct startup_error *f, struct buf *proble
                "check the disk (`dmesg`), the mounts and --wal-dir. If the data is corrupt and the "
                "other members have a quorum, move %s%s%s aside (in Kubernetes, delete the volume "
                "claim); the member then replaces itself at its next start. Otherwise see "
-               "docs/how-to/recover-from-quorum-loss.md#if-the-surviving-disk-is-corrupt",
+               "docs/how-to/disaster-recovery.md#if-the-surviving-disk-is-corrupt",
                f->data_dir, f->wal_dir[0] != 0 ? " and " : "", f->wal_dir);
 }
 

@@ -385,6 +385,7 @@ static int directory_create(struct backup_cmd *c, const char *file, const struct
         return err;
     }
     backup_restored_apply(&cluster, file, &conf);
+    utl_log_plainly(LOG_WARN);
     err = restore_snapshot(&conf, c->error);
     if (err == 0) {
         if (backup_origin_save(conf.disk, conf.data_dir, &cluster.origin) != 0) {
@@ -398,7 +399,8 @@ static int directory_create(struct backup_cmd *c, const char *file, const struct
         backup_cmd_print_point(c, p, conf.data_dir);
         buf_printf(c->out,
                    "the new cluster starts at revision %" PRId64 "\ncluster ID %" PRIx64
-                   " (must be the same on every machine)\n",
+                   " (must be the same on every machine)\nWhen all members are restored, make "
+                   "their user the owner of the directories, and start them.\n",
                    cluster.start_revision, cluster.cluster.cluster_id);
     } else {
         backup_reservation_release(&c->fetch, &claim);

@@ -10,6 +10,7 @@
 #include "os/os.h"
 #include "tls/pki.h"
 #include "utl/settings.h"
+#include "utl/utl.h"
 
 enum { PROGRESS_MS = 2000, DAY_HOURS = 24 };
 
@@ -182,6 +183,7 @@ int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index)
                                   "URL, or set CAIRN_BACKUP_TO");
         return ERR_INVALID;
     }
+    utl_log_plainly(LOG_INFO);
     int err = backup_cmd_resolve_time(c->env, c->ctx, c->error);
     err = err != 0 ? err : objstore_open(&o, &c->fetch.store, c->error);
     err = err != 0 ? err : trust_load(c);

@@ -24,7 +24,7 @@
 
 enum {
     /* above any revision that a client can have seen; see
-     * docs/how-to/recover-from-quorum-loss.md */
+     * docs/how-to/disaster-recovery.md */
     REVISION_BUMP = 1000000000,
     PROGRESS_MS = 2000,
     TIME_BYTES = 40,
@@ -366,7 +366,7 @@ static void on_progress(void *arg, raft_index applied, raft_index last)
         r->progress_log_ms = now;
         log_level_set(LOG_INFO);
         log_info("replaying the WAL", LOG_U64("index", applied), LOG_U64("last-index", last));
-        log_level_set(LOG_WARN);
+        log_level_set(LOG_FATAL);
     }
 }
 
@@ -381,7 +381,7 @@ static int wal_apply(struct recover *r, const char *dir)
         .on_progress = on_progress,
         .arg = r,
     };
-    log_level_set(LOG_WARN); /* hide the temporary member's info messages */
+    log_level_set(LOG_FATAL); /* the temporary member's failure is in `cause` */
     int err = wal_replay_run(&conf, &r->replayed, &cause);
     log_level_set(LOG_INFO);
     if (err != 0) {
@@ -568,6 +568,7 @@ int utl_run_recover(struct cli_ctx *ctx)
 {
     struct utl *u = ctx->user;
     struct recover r = {.u = u, .error = &u->fail.text, .progress_log_ms = env_mono_ms(u->env)};
+    utl_log_plainly(LOG_INFO);
     int rc = settings_read(&r, ctx);
     if (rc != 0) {
         return rc;
@@ -582,7 +583,7 @@ int utl_run_recover(struct cli_ctx *ctx)
         show_summary(&r);
         show_next_steps(&r);
     }
-    const char *link = "docs/how-to/recover-from-quorum-loss.md#if-the-surviving-disk-is-corrupt";
+    const char *link = "docs/how-to/disaster-recovery.md#if-the-surviving-disk-is-corrupt";
     if (is_corruption(err) && strstr(buf_cstr(r.error), link) == NULL) {
         buf_printf(r.error, "\nWithout a quorum, see %s", link);
     }

@@ -42,20 +42,21 @@ static const char *flag_cstr(struct cli_ctx *ctx, const char *flag)
     return arena_strndup(&ctx->arena, s.len == 0 ? "" : (const char *)s.data, s.len);
 }
 
-/* Logs how to start the member. The members and their peer URLs are in the data directory now, so
- * those flags are not needed. */
-static void next_step_log(const struct restore_conf *conf)
+/* The members and their peer URLs are in the data directory now, so those flags are not needed. */
+static void next_step_print(const struct restore_conf *conf)
 {
-    struct buf next = BUF_INIT;
-    buf_append_cstr(&next, "start the member as the owner of the directory: cairn");
+    struct buf text = BUF_INIT;
+    buf_append_cstr(&text, "The data directory is ready. Make the member's user its owner, and "
+                           "start the service, or: cairn");
     if (conf->data_dir[0] != '\0') {
-        buf_printf(&next, " --data-dir %s", conf->data_dir);
+        buf_printf(&text, " --data-dir %s", conf->data_dir);
     }
     if (strcmp(conf->name, "default") != 0) {
-        buf_printf(&next, " --name %s", conf->name);
+        buf_printf(&text, " --name %s", conf->name);
     }
-    log_info("the data directory is ready", LOG_STR("next", buf_cstr(&next)));
-    buf_deinit(&next);
+    buf_append_byte(&text, '\n');
+    (void)!os_write(OS_STDERR, buf_slice(&text));
+    buf_deinit(&text);
 }
 
 enum { FOUND = 1 };
@@ -130,6 +131,9 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
                                      "Set both if clients watch keys, as Kubernetes does");
         return CLI_RC_BAD_ARGS;
     }
+    if (!is_etcd_name) {
+        utl_log_plainly(LOG_WARN);
+    }
     struct restore_conf conf;
     int err = utl_restore_conf(ctx, env, &conf, error);
     conf.file = cli_cstr(ctx, ctx->args[0]);
@@ -148,7 +152,7 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
         return CLI_RC_ERROR;
     }
     if (!is_etcd_name) {
-        next_step_log(&conf);
+        next_step_print(&conf);
     }
     if (bump_by == 0) {
         warn_if_kubernetes(&conf);

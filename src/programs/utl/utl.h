@@ -14,12 +14,17 @@
 #ifndef UTL_UTL_H
 #define UTL_UTL_H
 
+#include "base/log.h"
 #include "bolt/bolt.h"
 #include "cli/cli.h"
 #include "cli/print.h"
 #include "env/env.h"
 #include "backup/restore/offline_member.h"
 #include "schema/compat_version.h"
+
+/* Replaces log lines with plain ones on stderr, without a time or a caller. Commands that are used in
+ * an emergency call it, except under etcd's names. */
+void utl_log_plainly(enum log_level min);
 
 /* The flags of `snapshot restore`. */
 extern const struct cli_flag utl_restore_flags[];

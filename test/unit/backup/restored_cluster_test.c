@@ -141,7 +141,10 @@ static void machines_share_a_reservation_and_restores_do_not(void **state)
     expect(&b, 1, 100, 0, 2 * G);
     backup_reservation_release(&b.fetch, &b.reservation); /* its disk was full */
     expect(&b, 1, 100, 0, 2 * G);
-    expect(&b, 1, 100, 0, 4 * G); /* a second restore */
+    assert_int_equal(restore(&b, 1, 100, 0), ERR_LOCKED); /* a second restore */
+    expect(&b, 2, 100, 0, 2 * G);
+    expect(&b, 0, 100, 4 * G, 4 * G); /* the remedy */
+    expect(&b, 1, 100, 4 * G, 4 * G);
     expect(&b, 2, 100, 0, 4 * G);
     expect(&b, 0, 90, 0, 6 * G); /* another point */
     expect(&b, 0, 90, 9 * G, 9 * G);
@@ -187,7 +190,8 @@ static void reservations_are_unique_under_repository_faults(void **state)
         }
         fixture_close(&b);
     }
-    assert_true(successes > SEEDS * STEPS / 2);
+    /* A machine that repeats its restore is rejected, so only six steps per seed can succeed. */
+    assert_true(successes > SEEDS * MACHINES);
 }
 
 /* The repository responds within the default timeout, but not within the caller's. */

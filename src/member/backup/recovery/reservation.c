@@ -235,6 +235,7 @@ int backup_reservation_claim(const struct backup_fetch *f, const struct backup_r
         member_name(r, name);
         (void)snprintf(content, sizeof(content), "attempt %016" PRIx64 "\n", r->attempt);
         err = create_or_match(&q, name, content);
+        err = err == ERR_EXISTS ? ERR_LOCKED : err;
     }
     return request_end(&q, err, error);
 }

@@ -114,12 +114,14 @@ static int reserve_at(const struct backup_fetch *f, const struct backup_restored
     struct buf text = BUF_INIT;
     int err = backup_restored_init(spec, start, out, error);
     int claim_err = err != 0 ? 0 : claim_for(f, out, claim, &text);
-    if (claim_err == ERR_EXISTS) {
-        buf_printf(error,
-                   "--start-revision %" PRId64
-                   " was used by an earlier restore: %s. Choose a higher value",
-                   start, buf_cstr(&text));
-        err = claim_err;
+    if (claim_err == ERR_EXISTS || claim_err == ERR_LOCKED) {
+        buf_printf(
+            error,
+            "--start-revision %" PRId64
+            " was used by an earlier restore: %s. To start over, use --start-revision=%" PRId64
+            " on every machine",
+            start, buf_cstr(&text), backup_bump_revision(start));
+        err = ERR_EXISTS;
     } else if (claim_err != 0) {
         log_warn("cannot record the restore in the repository; use a higher --start-revision for "
                  "the next restore",
@@ -143,7 +145,15 @@ static int reserve_from(const struct backup_fetch *f, const struct backup_restor
         claim_err = err != 0 ? 0 : claim_for(f, out, claim, &text);
         start_revision = backup_bump_revision(start_revision);
     }
-    if (claim_err != 0) {
+    if (claim_err == ERR_LOCKED) {
+        buf_printf(error,
+                   "%s was already restored for the cluster %" PRIx64
+                   ", and a member ID must not start twice. Use the directory of that restore. "
+                   "To start over, move the data aside on every machine, and restore each with "
+                   "--start-revision=%" PRId64,
+                   spec->name, out->cluster.cluster_id, start_revision);
+        err = claim_err;
+    } else if (claim_err != 0) {
         buf_printf(error,
                    "cannot record the restore in the repository: %s. A later restore could then "
                    "reuse its revisions and cluster ID. Grant write access, or pass the same "

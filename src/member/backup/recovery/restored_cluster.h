@@ -50,13 +50,13 @@ MUST_USE int backup_reservation_probe(const struct backup_fetch *f, uint64_t ran
                                       struct buf *error);
 
 /* Reserves r->start_revision for r->cluster_id, and r->member in that cluster for r->attempt.
- * Idempotent. Returns ERR_EXISTS if another cluster has the revision or another attempt has the
- * member. */
+ * Idempotent. Returns ERR_EXISTS if another cluster has the revision, and ERR_LOCKED if another
+ * attempt has the member. */
 MUST_USE int backup_reservation_claim(const struct backup_fetch *f,
                                       const struct backup_reservation *r, struct buf *error);
 
 /* Releases the member of a successful claim whose data directory was never completed, so that a
- * retry joins the same cluster.  Best effort: without it, the retry creates a new cluster ID.
+ * retry joins the same cluster.  Best effort: without it, the retry is refused.
  * Returns true if the member is no longer reserved. */
 bool backup_reservation_release(const struct backup_fetch *f, const struct backup_reservation *r);
 
@@ -104,8 +104,9 @@ MUST_USE int backup_restored_init(const struct backup_restored_spec *spec, int64
                                   struct backup_restored_cluster *out, struct buf *error);
 
 /* Like backup_restored_init, but also reserves the start revision, for machines that cannot talk to
- * each other. Joins the newest reservation if it is for the same cluster and this member has not
- * used it. Otherwise creates a higher one.
+ * each other. Joins the newest reservation if it is for the same cluster, and otherwise creates a
+ * higher one. A member that has already used it is refused: a new cluster for that member alone
+ * would leave the machines one restore apart, however often all of them repeat it.
  *
  * lowest   backup_restored_start_revision of the timelines, without reservations.
  * start    start revision chosen by the operator, or 0. If set, a repository that
@@ -113,7 +114,7 @@ MUST_USE int backup_restored_init(const struct backup_restored_spec *spec, int64
  * claim    in: attempt; out: the other fields, for backup_reservation_release.
  *
  * Errors: those of backup_restored_init and backup_reservation_claim; ERR_EXISTS if `start` is too
- * low or already used. */
+ * low or already used; ERR_LOCKED for such a member. */
 MUST_USE int backup_restored_reserve(const struct backup_fetch *f,
                                      const struct backup_restored_spec *spec, int64_t lowest,
                                      int64_t start, struct backup_reservation *claim,

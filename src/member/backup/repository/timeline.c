@@ -9,7 +9,6 @@ enum {
     LATE_UPLOAD_S = 15, /* an upload that was in flight when the child listed its parent */
     HANDOVER_S = 900,   /* a second uploader of the same cluster finds the child within this time */
 };
-#define REVISION_BUMP_STEP INT64_C(1000000000)
 
 void backup_timeline_set_origin(struct backup_timeline_info *info, const struct backup_trust *trust,
                                 struct slice object)
@@ -304,7 +303,7 @@ int backup_timeline_for_target(const struct backup_timeline_info *timelines, siz
 
 int64_t backup_bump_revision(int64_t highest)
 {
-    return (highest / REVISION_BUMP_STEP + 2) * REVISION_BUMP_STEP;
+    return (highest / BACKUP_BUMP_STEP + 2) * BACKUP_BUMP_STEP;
 }
 
 int64_t backup_bump_above_timelines(const struct backup_timeline_info *timelines, size_t count)

@@ -51,6 +51,8 @@ void backup_timeline_suggest(const struct backup_timeline_info *timelines, size_
                              size_t tried, struct backup_target target, const char *setting,
                              struct buf *error);
 
+#define BACKUP_BUMP_STEP INT64_C(1000000000)
+
 /* Returns the start revision of a restored cluster: the second multiple of 1,000,000,000 above
  * `highest`. The margin covers revisions that clients saw but that were never uploaded. Source:
  * etcdutl's --bump-revision. */

@@ -38,6 +38,9 @@ static void fields_write(const struct backup_origin *o, struct buf *out)
     if (o->is_same_cluster) {
         buf_append_cstr(out, ",\"same_cluster\":true");
     }
+    if (o->machines_id != 0) {
+        buf_printf(out, ",\"machines\":\"%" PRIx64 "\"", o->machines_id);
+    }
     if (o->nonce != 0) {
         buf_printf(out, ",\"nonce\":\"%" PRIx64 "\"", o->nonce);
     }
@@ -112,6 +115,8 @@ int backup_origin_parse(struct slice in, struct backup_origin *out)
                 (void)json_i64(&j, &o.time_s);
             } else if (json_key_is(&key, "member")) {
                 parse_hex(&j, &text, &o.member_id);
+            } else if (json_key_is(&key, "machines")) {
+                parse_hex(&j, &text, &o.machines_id);
             } else if (json_key_is(&key, "nonce")) {
                 parse_hex(&j, &text, &o.nonce);
             } else if (json_key_is(&key, "parent_id")) {

@@ -62,6 +62,7 @@ struct backup_origin {
     int64_t parent_end_revision; /* the parent's end when this timeline began; 0: unknown */
     int64_t parent_end_s;
     bool is_same_cluster; /* the parent's cluster continued, but could not prove it */
+    uint64_t machines_id; /* since 0.4.0: hash of the writer's --join or --initial-cluster */
 };
 
 /* The result of verifying the checksum and HMAC of a small JSON object. */

@@ -120,8 +120,7 @@ static int read_received_snapshot(struct dir_reader *r)
 
 /* ---- WAL ---- */
 
-#define SEE_CORRUPT_DISK                                                                           \
-    "See docs/how-to/recover-from-quorum-loss.md#if-the-surviving-disk-is-corrupt"
+#define SEE_CORRUPT_DISK "See docs/how-to/disaster-recovery.md#if-the-surviving-disk-is-corrupt"
 
 static int report_wal_error(struct dir_reader *r, int err, const char *text)
 {

@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #include "base/err.h"
+#include "base/hash.h"
 #include "base/log.h"
 #include "base/rate_limiter.h"
 #include "core/conditions.h"
@@ -174,6 +175,9 @@ void backup_agent_init(struct backup_agent *b, struct objstore *to)
                    is_short_of_space, barrier, compare_hash, b},
         .cluster_id = core_cluster_id(driver_core(driver)),
         .member_id = core_member_id(driver_core(driver)),
+        .machines_id = b->options.machines == NULL
+                           ? 0
+                           : fnv1a64(b->options.machines, strlen(b->options.machines)),
         .is_new = st.rev <= 1 && st.snapshot_index == 0 && st.committed <= RAFT_MEMBERS_MAX,
         .interval_ms = b->options.interval_ms,
         .base_max_age_s = b->options.base_age_s,

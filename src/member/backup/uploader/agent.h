@@ -50,6 +50,7 @@ struct backup_agent_options {
     int64_t base_age_s;                /* maximum time between base backups; 0: one day */
     uint32_t piece_bytes;              /* per piece of a base backup; 0: the maximum */
     struct backup_retention retention; /* zeroed: nothing is pruned */
+    const char *machines;              /* --initial-cluster, or the list of --join; may be NULL */
     const char *data_dir;       /* where a restore records the parent timeline; may be NULL */
     const char *encrypt_to;     /* --backup-encrypt-to; may be NULL */
     const char *auth_key_files; /* --backup-auth-key-file; may be NULL */

@@ -49,7 +49,7 @@ enum {
     /* between progress messages while there is no recovery point */
     UPLOADER_PROGRESS_MS = 10000,
     UPLOADER_PASSIVE_MS = 30000,  /* between searches on a standby member */
-    UPLOADER_CANDIDATES_MAX = 4,  /* timelines with this cluster's ID that are compared */
+    UPLOADER_CANDIDATES_MAX = 4,  /* timelines that are compared, of this cluster and of others */
     UPLOADER_HEAD_READS_MAX = 64, /* invalid objects that are skipped to find the head */
     UPLOADER_COMPARE_REVISIONS = 20000,
     UPLOADER_DIGEST_REVISIONS = 1024, /* extra revisions in the first digest */
@@ -114,7 +114,7 @@ struct uploader_search {
     size_t remaining; /* timelines that were not considered yet */
     size_t tried;
     bool has_known; /* one of them is known to be this cluster's */
-    bool is_foreign_tried;
+    size_t foreign_tried;
     bool has_failed; /* a request failed while this member was not the uploader */
     const struct backup_timeline_info *candidate;
     bool lists_whole_log;

@@ -95,7 +95,8 @@ struct backup_uploader_options {
     struct backup_source source;
     uint64_t cluster_id;
     uint64_t member_id;
-    bool is_new; /* the member has no data yet, in its database or in its Raft log */
+    uint64_t machines_id; /* see struct backup_origin; 0: unknown */
+    bool is_new;          /* the member has no data yet, in its database or in its Raft log */
     /* Time between two segments. An idle cluster uploads every third interval. */
     uint64_t interval_ms;
     struct backup_origin origin; /* of this cluster, if it was restored */

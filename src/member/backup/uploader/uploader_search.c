@@ -9,7 +9,8 @@
  *
  * It continues a timeline only if its own history provably extends the head, which is the newest
  * valid segment. Otherwise it starts a new timeline. That timeline has a parent if this cluster is
- * known to have written the parent, was restored from it, or shares records with it.
+ * known to have written the parent, was restored from it, shares records with it, or has replaced
+ * its cluster on the same machines.
  *
  * A standby member that knows no timeline runs the same steps without writing. It then knows the
  * parent even if a compaction later removes the evidence.
@@ -168,6 +169,7 @@ static void timeline_begin(struct backup_uploader *s, struct backup_origin origi
     }
     s->origin = origin;
     s->origin.time_s = uploader_repo_time_s(s);
+    s->origin.machines_id = s->options.machines_id;
     s->origin.member_id = s->options.member_id;
     s->options.env->rand->ops->fill(s->options.env->rand, &s->origin.nonce,
                                     sizeof(s->origin.nonce));
@@ -204,6 +206,20 @@ static bool has_wrong_data(const struct backup_uploader *s)
            (base == NULL || backup_list_lacks_trusted_base(l, &base->name, INT64_MAX));
 }
 
+/* Returns a revision that the candidate, or a cluster restored from it, has reached. */
+static int64_t revision_reached(const struct backup_uploader *s, int64_t candidate_end)
+{
+    const struct backup_catalog *c = &s->search.catalog;
+    int64_t highest = candidate_end;
+    for (const struct backup_timeline_info *e = c->timelines; e < c->timelines + c->count; e++) {
+        if (e->origin.start_revision > highest &&
+            backup_timeline_descends(c->timelines, c->count, e, s->search.candidate)) {
+            highest = e->origin.start_revision;
+        }
+    }
+    return highest;
+}
+
 /* Records for the status why `parent` was not continued, and whether its last writes are
  * missing. */
 static void timeline_note_set(struct backup_uploader *s, const struct backup_timeline_info *parent,
@@ -212,15 +228,20 @@ static void timeline_note_set(struct backup_uploader *s, const struct backup_tim
     /* In any other case, a compaction may only have removed the records to compare. */
     bool has_diverged =
         s->search.comparison.is_refuted || parent->timeline.cluster_id != s->options.cluster_id;
+    int64_t reached = revision_reached(s, parent->revision);
+    bool has_fallen = mvcc_rev(s->mvcc) < reached;
     s->lacks_parent_writes =
-        has_diverged && shared_revision < parent->revision && !has_wrong_data(s);
+        has_diverged && (shared_revision < parent->revision || has_fallen) && !has_wrong_data(s);
     s->timeline_note_ms = uploader_now_ms(s);
     if (s->lacks_parent_writes) {
         (void)snprintf(s->timeline_note, sizeof(s->timeline_note),
                        "timeline %" PRIu32 " reaches revision %" PRId64
-                       ", but matches this cluster only up to revision %" PRId64
-                       ". It was not continued: %s",
-                       parent->timeline.number, parent->revision, shared_revision, reason);
+                       ", but matches this cluster only up to revision %" PRId64 ". %s%s",
+                       parent->timeline.number, parent->revision, shared_revision,
+                       has_fallen ? "The revision has fallen, so the caches of Kubernetes and "
+                                    "other watchers are stale"
+                                  : "It was not continued: ",
+                       has_fallen ? "" : reason);
     } else {
         (void)snprintf(s->timeline_note, sizeof(s->timeline_note),
                        "timeline %" PRIu32 " was not continued: %s", parent->timeline.number,
@@ -269,22 +290,24 @@ static bool is_related(const struct backup_uploader *s, const struct backup_time
     return false;
 }
 
-/* The only timeline of another cluster ID that may be the parent, or NULL. */
+/* Returns the next timeline of another cluster ID that may be the parent, or NULL. A snapshot may
+ * be older than several restores. */
 static const struct backup_timeline_info *foreign_candidate(const struct backup_uploader *s)
 {
     const struct backup_catalog *c = &s->search.catalog;
-    const struct backup_timeline_info *newest = NULL;
+    const struct backup_timeline_info *next = NULL;
+    size_t tried = s->search.foreign_tried, seen = 0;
     for (size_t i = c->count; i > 0; i--) {
         const struct backup_timeline_info *e = &c->timelines[i - 1];
         if (e->timeline.cluster_id == s->options.cluster_id) {
             continue;
         }
         if (is_restored_from(s, e) || uploader_is_known(s, e->id)) {
-            return e;
+            return tried == 0 ? e : NULL;
         }
-        newest = newest == NULL ? e : newest;
+        next = seen++ == tried ? e : next;
     }
-    return s->options.origin.parent.number == 0 ? newest : NULL;
+    return s->options.origin.parent.number == 0 ? next : NULL;
 }
 
 static const struct backup_timeline_info *candidate_pop(struct backup_uploader *s)
@@ -298,11 +321,12 @@ static const struct backup_timeline_info *candidate_pop(struct backup_uploader *
             return e;
         }
     }
-    if (f->is_foreign_tried || s->term == 0) {
+    if (f->foreign_tried == UPLOADER_CANDIDATES_MAX || s->term == 0) {
         return NULL;
     }
-    f->is_foreign_tried = true;
-    return foreign_candidate(s);
+    const struct backup_timeline_info *foreign = foreign_candidate(s);
+    f->foreign_tried++;
+    return foreign;
 }
 
 static void candidate_next(struct backup_uploader *s)
@@ -633,6 +657,16 @@ static bool shares_history(const struct backup_uploader *s)
            (!s->known.started_empty || !s->search.candidate->has_origin);
 }
 
+/* A snapshot may share no record with the backup, which keeps only recent changes. Its revision bump
+ * shows that this cluster was restored, and did not start empty by mistake. */
+static bool has_replaced(const struct backup_uploader *s)
+{
+    const struct backup_timeline_info *e = s->search.candidate;
+    return e->has_origin && e->origin.machines_id != 0 &&
+           e->origin.machines_id == s->options.machines_id &&
+           mvcc_history_rev(s->mvcc) >= BACKUP_BUMP_STEP;
+}
+
 /* A new timeline has a base backup before it has a segment, and only a segment can be compared.
  * Another member may be about to store the first one, and a second timeline would be unrelated. */
 static bool awaits_first_segment(const struct backup_uploader *s)
@@ -671,7 +705,8 @@ void uploader_search_decide(struct backup_uploader *s)
     } else if (!f->lists_whole_log) {
         f->lists_whole_log = true; /* to find where the two histories diverge */
         state_set(s, UPLOADER_LIST_CANDIDATE);
-    } else if (is_related_now || shares_history(s) || (is_own && has_wrong_data(s))) {
+    } else if (is_related_now || shares_history(s) || has_replaced(s) ||
+               (is_own && has_wrong_data(s))) {
         child_begin(s, unproven_reason(s), false);
     } else {
         candidate_next(s);
