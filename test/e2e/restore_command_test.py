@@ -1,5 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests mistakes and interruptions of `cairnctl restore` and `rejoin` under real systemd. The simulator covers their order."""
+import re
+
 import pytest
 
 from cairn_test import until
@@ -41,13 +43,15 @@ def mistakes_change_nothing(r):
             ('restore --yes snapshot.db --start-revision=5', 'Use --start-revision=2000000000'),
             ('restore snapshot.db', 'not confirmed'),
             ('restore snapshot.db --to latest', 'exactly one of'),
+            ('restore --yes snapshot.db --endpoints=https://other:2379', 'Remove --endpoints'),
             ('restore --cancel', 'no restore is in progress'),
             ('rejoin 123', 'no other machine coordinates a restore')):
         fails(r, 'm1', f'cairnctl {command}', text)
     hide = "unshare --mount sh -c 'mount -t tmpfs none /srv/backups; cairnctl restore --yes snapshot.db'"
     fails(r, 'm1', hide, 'add --start-revision=4000000000')
     fails(r, 'admin', 'cairnctl restore snapshot.db', 'CAIRN_JOIN is not set')
-    assert 'so 1 revisions will be undone' in r.at('m1', 'cairnctl restore --dry-run snapshot.db')[0]
+    out = r.at('m1', 'cairnctl restore --dry-run snapshot.db --without=m9')[0]
+    assert 'so 1 revisions will be undone' in out and 'm9 in --without is not' in out and 'has succeeded' not in out, out
     assert [r.at(name, STATE) for name in r.members] == before and value(r) == 'new'
 
 
@@ -84,10 +88,11 @@ def excluded_machines_return(r):
         r.at(name, 'systemctl start --no-block cairn')
     for host in (1, 2):
         doctor = f'cairnctl --endpoints=https://10.0.0.{host}:2379 doctor'
-        until('doctor reports two_clusters', lambda: f'm{host} is in cluster' in r.admin(doctor, ok=False)[0])
+        until('doctor reports two_clusters', lambda: 'two clusters use the same machines' in r.admin(doctor, ok=False)[0])
     for name in ('m2', 'm3'):
         assert f'The old data is in {DATA}/restore.old-' in r.at(name, run.expect(ID)[0])[0]
     assert r.member_names() == r.members and value(r) == 'old'
+    assert 'has succeeded. This is a new one' in r.at('m1', 'cairnctl restore --dry-run snapshot.db')[0]
 
 
 def test_mistakes(t):
@@ -125,3 +130,26 @@ def test_regret_and_lost_coordinator(t):
     until('the automatic restore waits', lambda: 'has reserved revision 6000000000' in r.site['m2'].log())
     r.restore('cairnctl restore snapshot.db', ())
     assert value(r) == 'old' and r.revision() == 8_000_000_000
+
+
+@pytest.mark.nightly
+def test_unmounted_volumes(t):
+    r = started(t)
+    r.admin('openssl genrsa -out backup.key 2048')
+    fails(r, 'm1', 'cairnctl restore --yes --to latest --backup-key=backup.key', 'would upload its data unencrypted')
+    for name in ('m2', 'm3'):
+        r.at(name, f'systemctl stop cairn; mv {DATA} {DATA}.volume')
+    for name in ('m2', 'm3'):
+        r.at(name, 'systemctl start --no-block cairn')
+    until('the warning', lambda: r.at('m1', 'cairnctl restore --dry-run snapshot.db')[0].count('only unmounted') == 2)
+    cluster = re.search(r'Cluster (\w+) is running', r.restore('cairnctl restore snapshot.db', ()))[1]
+    for name in ('m2', 'm3'):
+        r.at(name, f'systemctl stop cairn; rm -r {DATA}; mv {DATA}.volume {DATA}; systemctl start --no-block cairn')
+    until('the old cluster runs', lambda: r.admin('cairnctl --endpoints=https://10.0.0.2:2379 get k', ok=False)[2] == 0)
+    fails(r, 'm2', f'cairnctl rejoin {cluster}', 'Run `cairnctl restore --from-disk` on m1')
+    r.restore('cairnctl restore --from-disk')
+
+    # The command cannot name the parent timeline, and the coordinator is not the uploader.
+    r.at('m1', 'echo CAIRN_BACKUP_TO=file:///missing >> /etc/default/cairn')
+    r.restore('cairnctl restore snapshot.db --start-revision=8000000000')
+    until('the backup continues', lambda: 'revision 8000000000 of' in r.at('m2', 'cairnctl restore --dry-run --to latest', ok=False)[0])

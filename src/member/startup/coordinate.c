@@ -268,6 +268,31 @@ static bool is_silent(const struct startup_peer *p)
     return p->state == BARRIER_PEER_UNREACHABLE || p->state == BARRIER_PEER_FORBIDDEN;
 }
 
+static void mistakes_print(const struct manual_restore *m)
+{
+    const struct startup *st = m->st;
+    char *origin = data_dir_path(st->staging.data_dir, DATA_DIR_ORIGIN);
+    struct env_stat stat;
+    char time[BACKUP_RFC3339_BYTES];
+    if (st->peers[0].state == BARRIER_PEER_RUNNING &&
+        st->staging.disk->ops->stat(st->staging.disk, origin, &stat) == 0) {
+        backup_time_rfc3339(stat.mtime_ms / 1000, time);
+        manual_print(m, "The restore of %s has succeeded. This is a new one.", time);
+    }
+    mem_free(origin);
+    for (size_t i = 0; i < m->without.count; i++) {
+        const char *name = m->without.items[i];
+        bool is_known = false;
+        for (const struct startup_peer *p = st->peers; p < st->peers + st->peer_count; p++) {
+            is_known |= strcmp(p->name, name) == 0 || strcmp(p->urls.items[0], name) == 0;
+        }
+        if (!is_known) {
+            manual_print(m, "Warning: %s in --without is not the name or peer URL of any machine.",
+                         name);
+        }
+    }
+}
+
 static void consequences_print(const struct manual_restore *m)
 {
     const struct startup *st = m->st;
@@ -297,6 +322,12 @@ static void consequences_print(const struct manual_restore *m)
         buf_printf(&names, "%s%s", names.len > 0 ? ", " : "", p->name);
         if (p != st->peers && is_silent(p)) {
             silence_describe(st, p, &silent);
+        } else if (p->state == BARRIER_PEER_WAITING) {
+            buf_printf(
+                &silent,
+                "\n  %s has no data. If its volume is only unmounted, answer no and mount it, "
+                "or the old cluster can return.",
+                p->name);
         }
     }
     manual_print(
@@ -421,6 +452,7 @@ static int perform(struct manual_restore *m, enum coordinator_step step)
     case COORDINATOR_OBSERVE: return manual_poll(m);
     case COORDINATOR_VERIFY: return verify(m);
     case COORDINATOR_ASK_START:
+        mistakes_print(m);
         consequences_print(m);
         m->facts.is_confirmed = true;
         return m->options->is_dry_run ? 0 : ask(m, RESTORE_ASK_START);
@@ -513,7 +545,7 @@ static int commit_reach(struct manual_restore *m)
                    m->marker.cluster_id);
         return ERR_EXISTS;
     }
-    if (!is_repeated || st->facts.marker == STARTUP_MARKED || manual_is_quorum_lost(m)) {
+    if (!is_repeated || st->facts.marker == STARTUP_MARKED || manual_is_quorum_lost(m, st->peers)) {
         return attempt_run(m);
     }
     manual_print(m, "Resuming the restore %" PRIx64 ", which is already committed.",

@@ -232,18 +232,32 @@ static bool reports_voter(const struct manual_restore *m, const struct startup_p
     return votes;
 }
 
-bool manual_is_quorum_lost(const struct manual_restore *m)
+bool manual_is_quorum_lost(const struct manual_restore *m, const struct startup_peer *reporter)
 {
     const struct startup *st = m->st;
     size_t voters = 0, lost = 0;
     for (const struct startup_peer *p = st->peers; p < st->peers + st->peer_count; p++) {
-        if (reports_voter(m, st->peers, p->name)) {
+        uint64_t id = p->status.position.cluster_id;
+        if (reports_voter(m, reporter, p->name)) {
             voters++;
-            lost += p->status.name.len > 0 ? !p->status.has_data
-                                           : manual_is_excluded(m, p->name, p->urls.items[0]);
+            lost += p->status.name.len > 0
+                        ? !p->status.has_data || (id != 0 && id != m->marker.cluster_id)
+                        : manual_is_excluded(m, p->name, p->urls.items[0]);
         }
     }
     return lost > 0 && voters - lost <= voters / 2;
+}
+
+static int quorum_check(const struct manual_restore *m, const struct startup_peer *reporter)
+{
+    if (!manual_is_quorum_lost(m, reporter)) {
+        return 0;
+    }
+    buf_printf(m->st->error,
+               "the cluster %" PRIx64
+               " has lost its quorum. Run `cairnctl restore --from-disk` on %s",
+               m->marker.cluster_id, reporter->name);
+    return ERR_NOT_FOUND;
 }
 
 static void old_data_print(const struct manual_restore *m)
@@ -294,11 +308,7 @@ int manual_votes_await(struct manual_restore *m, size_t count)
         buf_clear(&voters);
         err = manual_poll(m);
         votes_count(m, count, &voters);
-        if (err == 0 && manual_is_quorum_lost(m)) {
-            buf_append_cstr(m->st->error, "the restored cluster has lost its quorum. Run `cairnctl "
-                                          "restore --from-disk` here");
-            err = ERR_NOT_FOUND;
-        }
+        err = err != 0 ? err : quorum_check(m, m->st->peers);
     } while (err == 0 && m->st->reason.len > 0 && (err = manual_wait(m)) == 0);
     if (err == 0) {
         manual_print(m, "Cluster %" PRIx64 " is running with the voters %s.", m->marker.cluster_id,
@@ -484,7 +494,8 @@ static int rejoin(struct manual_restore *m, uint64_t cluster_id)
         return err != 0 ? err : rejoin_unknown(st, cluster_id);
     }
     m->marker = restore_marker_make(cluster_id, peer->name);
-    err = rejoin_mark(m, peer);
+    err = quorum_check(m, peer);
+    err = err != 0 ? err : rejoin_mark(m, peer);
     if (err == 0 && self->state != BARRIER_PEER_MARKED &&
         self->status.position.cluster_id != cluster_id) {
         err = manual_restart(m);

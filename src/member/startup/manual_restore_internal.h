@@ -56,8 +56,9 @@ MUST_USE int manual_marker_save(struct manual_restore *m);
 MUST_USE int manual_restart(struct manual_restore *m);
 /* Prints st->reason if it has changed, clears it, and pauses. Fails when the wait must end. */
 MUST_USE int manual_wait(struct manual_restore *m);
-/* Returns true if the marker's cluster runs here, but half of its voters are empty or excluded. */
-bool manual_is_quorum_lost(const struct manual_restore *m);
+/* Returns true if the marker's cluster runs on `reporter`, but half of its voters lack its data or
+ * are excluded. */
+bool manual_is_quorum_lost(const struct manual_restore *m, const struct startup_peer *reporter);
 /* Waits until the first `count` machines, unless excluded, vote in the marker's cluster, and prints the result. */
 MUST_USE int manual_votes_await(struct manual_restore *m, size_t count);
 /* Fails unless a new member with a database of `bytes` fits beside the old data. */

@@ -76,6 +76,14 @@ static int backup_read(struct manual_restore *m)
                         "--to needs a continuous backup, but this member has no CAIRN_BACKUP_TO");
         return ERR_INVALID;
     }
+    if (st->fetch.key != NULL && !st->options.allows_plaintext &&
+        !st->fetch.trust.requires_encryption) {
+        buf_append_cstr(
+            st->error,
+            "the restored cluster would upload its data unencrypted. Set "
+            "CAIRN_BACKUP_ENCRYPT_TO on every machine and restart it, or add --allow-plaintext");
+        return ERR_INVALID;
+    }
     m->backup_end = manual_backup_end(m);
     return backup_fetch_target(&st->fetch, st->timelines, st->timeline_count, m->options->timeline,
                                m->options->target, m->file, &chosen, &m->point, st->error);

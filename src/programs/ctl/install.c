@@ -274,11 +274,14 @@ static int cluster_create(struct install_plan *p)
         return rc;
     }
     if (!cli_bool(c->cli, "bootstrap")) {
-        buf_printf(&c->out, "%s %s\n", p->self->name,
-                   is_healthy ? "is a voter."
-                              : "is not healthy yet; `systemctl status cairn` gives the reason. "
-                                "For a new cluster, "
-                                "install the other machines, the last one with --bootstrap.");
+        buf_printf(
+            &c->out, "%s %s\n", p->self->name,
+            is_healthy
+                ? "is a voter."
+                : "is not healthy yet; `systemctl status cairn` gives the reason. "
+                  "For a new cluster, "
+                  "install the other machines, the last one with --bootstrap. For a lost one, "
+                  "run `cairnctl restore` instead.");
         return 0;
     }
     ctl_flush(c);

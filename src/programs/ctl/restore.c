@@ -197,6 +197,9 @@ static int settings_load(struct restore *r)
 {
     static const struct node_host host = {.append_errno = os_append_errno};
     struct ctl *c = r->c;
+    if (cli_is_changed(c->cli, "endpoints")) {
+        return FAIL(r, "this command acts on this machine's member. Remove --endpoints");
+    }
     if (r->uses_service && !ctl_is_root()) {
         return FAIL(r, "this command restarts cairn.service. Run it as root");
     }
@@ -318,6 +321,7 @@ static int source_open(struct restore *r)
     } else if (o->source == RESTORE_FROM_SNAPSHOT &&
                (err = disk->ops->open(disk, o->path, ENV_OPEN_READ, 0, &o->snapshot)) != 0) {
         err = pki_file_error(disk, "read", o->path, err, error);
+        buf_append_cstr(&r->c->advice, "  For a point in the continuous backup, use --to.\n");
     }
     return ctl_pki_status(r->c, err != 0 ? err : key_load(r));
 }
@@ -349,7 +353,7 @@ int ctl_run_restore(struct cli_ctx *ctx)
         ctx->arg_count > 1 || (ctx->arg_count == 1 && ctx->args[0].len == 0)) {
         return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                         "restore needs exactly one of: a snapshot file, --to TIME|REVISION|latest, "
-                        "--from-disk or --cancel");
+                        "--from-disk with at most one directory, or --cancel");
     }
     if ((cancels && cli_bool(ctx, "dry-run")) || (!has_target && cli_is_changed(ctx, "timeline"))) {
         return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
