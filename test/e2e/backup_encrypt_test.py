@@ -4,9 +4,10 @@ by cairnutl or, as documented, by openssl and zstd alone. Modified objects are r
 """
 import json
 import shutil
+import time
 
-from backups import key_pair, utl, wait_for_revision
-from cairn_test import HANG_S, Skip
+from backups import fast_cluster, key_pair, newest, put, utl, wait_for_revision
+from cairn_test import HANG_S, Skip, until
 
 SECRET = 'the-password-of-everything-' * 8
 
@@ -86,3 +87,20 @@ def test_never_falls_back_to_plaintext(t):
     lines = [json.loads(x) for x in s.log().splitlines() if x.startswith('{') and 'is not encrypted' in x]
     assert len(lines) == 1 and lines[0]['level'] == 'warn' and lines[0]['repository'] == url, lines
     s.stop()
+
+
+def test_member_without_the_setting_does_not_upload(t):
+    crt, key = key_pair(t, 'safe', ['rsa:2048'])
+    c, url = fast_cluster(t)
+    encrypting, *others = c.members
+    encrypting.args = [f'--backup-encrypt-to={crt}']
+    c.start()
+    until('all members have compared their settings', lambda: c.ctl('backup', 'status', '-w', 'json', ok=False)[0].count('"encryption-mismatch"') == 3)
+    revision = put(c, 'a')
+    encrypting.kill()
+    until('a write succeeds', lambda: others[0].ctl('put', 'secret', SECRET, ok=False)[2] == 0)
+    time.sleep(8)  # a takeover needs less
+    assert newest(t, url)[-1][0] == revision
+    encrypting.start()
+    wait_for_revision(t, url, revision + 1)
+    utl(t, 'get', 'latest.db', url, '--key', key)

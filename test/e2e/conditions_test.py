@@ -4,6 +4,7 @@ Rows that need a long setup are triggered by the test that already has it; test_
 import json
 import pathlib
 import re
+import subprocess
 import urllib.request
 
 from cairn_test import HANG_S, ROOT, until
@@ -138,3 +139,11 @@ def test_quota(t):
             break
         s.ctl('put', 'k55', input='x' * 20_000)
     expect_condition(s, 'quota_nearly_full')
+
+
+def test_stale_caches(t):
+    s = t.server().start()
+    t.processes.append(watch := subprocess.Popen([t.bin('cairnctl'), f'--endpoints={s.endpoint}', 'watch', 'a', '--rev=1000']))
+    assert 'watches from revision 1000' in str(expect_condition(s, 'stale_caches'))
+    watch.kill()
+    expect_cleared(s, 'stale_caches')

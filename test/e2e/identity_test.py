@@ -132,3 +132,14 @@ def test_snapshot_restore_at_a_slow_pace(t, has_wal_dir):
     assert list((m3.data_dir / 'member.removed-1').glob('*wal/*.wal'))
     for m in c.members:
         until('the data', lambda: m.ctl('get', '/registry/', '--prefix', '--keys-only', ok=False)[0].split() == ['/registry/a'])
+
+
+def test_restore_on_one_machine_is_reported_as_two_clusters(t):
+    c = bootstrapped(t)
+    m = c.members[0]
+    peer = f'https://{m.peer_host}:{m.peer_port}'
+    m.ctl('snapshot', 'save', 'snapshot.db')
+    c.ctl('snapshot', 'restore', 'snapshot.db', f'--data-dir={m.wipe().data_dir}', '--name=m1', f'--initial-cluster=m1={peer}',
+          f'--initial-advertise-peer-urls={peer}')
+    c.wait([m.start()])
+    assert 'm1 is in cluster' in str(expect_condition(m, 'two_clusters'))

@@ -2,7 +2,7 @@
 """Emulates systemctl on the machines of test/lib/machines.py, where no systemd runs.
 
 It reads the installed unit with its drop-ins and supports what the how-to pages need: enable and disable (with
---now), start, stop, restart, reload, daemon-reload and `show -P MainPID`. As with Type=notify, a start returns when
+--now), start, stop, restart, reload, daemon-reload and `show -P` of MainPID and ExecStart. As with Type=notify, a start returns when
 the service sends READY=1.
 """
 import grp
@@ -166,7 +166,7 @@ def disable(path):
 
 
 def main():
-    args = [a for a in sys.argv[1:] if a not in ('--now', '--no-block', '-P', 'MainPID')]
+    args = [a for a in sys.argv[1:] if a not in ('--now', '--no-block', '-P', 'MainPID', 'ExecStart')]
     now = '--now' in sys.argv
     verb, units = args[0], [unit_file(u.removesuffix('.service')) for u in args[1:]]
     for path in units:
@@ -175,7 +175,7 @@ def main():
         if verb == 'disable':
             disable(path)
         if verb == 'show':
-            print(running(path) or 0)
+            print(settings(path)['ExecStart'][-1] if 'ExecStart' in sys.argv else running(path) or 0)
         if verb == 'reload':
             os.kill(running(path), signal.SIGHUP)
         if verb in ('stop', 'restart') or (verb == 'disable' and now):

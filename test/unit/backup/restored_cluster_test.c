@@ -190,7 +190,7 @@ static void reservations_are_unique_under_repository_faults(void **state)
         }
         fixture_close(&b);
     }
-    /* A machine that repeats its restore is rejected, so only six steps per seed can succeed. */
+    /* A machine that repeats an incomplete restore is rejected. */
     assert_true(successes > SEEDS * MACHINES);
 }
 

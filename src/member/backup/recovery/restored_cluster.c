@@ -6,6 +6,7 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "membership/initial_cluster.h"
 
 enum { RESERVE_TRIES_MAX = 16 };
 
@@ -131,6 +132,22 @@ static int reserve_at(const struct backup_fetch *f, const struct backup_restored
     return err;
 }
 
+/* Returns true if every member of `cluster` has been restored, so that a repetition is a new restore. */
+static bool is_complete(const struct backup_fetch *f, struct backup_restored_cluster *cluster)
+{
+    struct initial_cluster ic = {0};
+    struct buf ignored = BUF_INIT;
+    bool has_all = initial_cluster_parse(buf_cstr(&cluster->cluster.members), &ic, NULL) == 0;
+    for (size_t i = 0; has_all && i < ic.count; i++) {
+        int64_t reserved;
+        has_all = backup_reservation_highest(f, ic.items[i].name, &reserved, &ignored) == 0 &&
+                  reserved >= cluster->start_revision;
+    }
+    initial_cluster_deinit(&ic);
+    buf_deinit(&ignored);
+    return has_all;
+}
+
 static int reserve_from(const struct backup_fetch *f, const struct backup_restored_spec *spec,
                         int64_t start_revision, struct backup_reservation *claim,
                         struct backup_restored_cluster *out, struct buf *error)
@@ -143,6 +160,7 @@ static int reserve_from(const struct backup_fetch *f, const struct backup_restor
         buf_clear(&text);
         err = backup_restored_init(spec, start_revision, out, error);
         claim_err = err != 0 ? 0 : claim_for(f, out, claim, &text);
+        claim_err = claim_err == ERR_LOCKED && is_complete(f, out) ? ERR_EXISTS : claim_err;
         start_revision = backup_bump_revision(start_revision);
     }
     if (claim_err == ERR_LOCKED) {

@@ -7,6 +7,7 @@
  */
 #include "backup/uploader/agent_election.h"
 
+#include "backup/repository/cms.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "core/conditions.h"
@@ -51,6 +52,16 @@ static bool is_healthy(const struct agent_election *e)
            !apply_has_alarm(core_apply(core), SCHEMA_ALARM_CORRUPT);
 }
 
+/* A new machine may lack the setting. A peer that has gone silent counts with its last report. */
+static bool lacks_encryption(const struct agent_election *e)
+{
+    bool is_required = false;
+    for (const struct election_peer *p = e->peers; p < e->peers + e->peer_count; p++) {
+        is_required |= p->state.recipients_id != 0 && p->state.recipients_id != e->recipients_id;
+    }
+    return is_required && e->recipients_id == cms_recipients_id(NULL);
+}
+
 void agent_election_state(const struct agent_election *e, struct backup_member_state *out)
 {
     struct core *core = core_of(e);
@@ -62,7 +73,7 @@ void agent_election_state(const struct agent_election *e, struct backup_member_s
     *out = (struct backup_member_state){
         .member_id = core_member_id(core),
         .repo_id = e->probe->repo_id,
-        .is_eligible = st.is_current && is_healthy(e),
+        .is_eligible = st.is_current && is_healthy(e) && !lacks_encryption(e),
         .is_failing = e->probe->is_failing || is_broken || now_ms(e) < e->holdoff_until_ms,
         .is_uploading = st.is_uploading,
         .is_leader = core_is_leader(core),
