@@ -87,7 +87,8 @@ def test_endpoint_selection(t):
     followers = [m for m in c.members if m is not leader]
     for ctl in ('etcdctl', 'cairnctl'):
         chosen, out, _, _ = save(c, [leader.url, *(m.url for m in followers)], ctl=ctl)
-        assert chosen == [followers[0].url] and out.startswith('Snapshot saved at '), (chosen, out)
+        assert chosen == [followers[0].url] * (ctl == 'etcdctl') and out.startswith('Snapshot saved at '), (chosen, out)
+    assert followers[0].log().count('sending database snapshot to client') == 2
     # A single endpoint is used whatever its role, and no selection is logged.
     assert save(c, [leader.url])[0] == []
     # Only the leader is reachable, and then no member at all.
