@@ -181,6 +181,7 @@ static int open_standby(void *process, bool has_data, struct buf *error)
                                       .user = "",
                                       .password = "",
                                       .verify_interval_s = STANDBY_VERIFY_S,
+                                      .snapshot_interval_s = STANDBY_VERIFY_S,
                                       .tls = &p->standby_tls,
                                       .has_data = has_data,
                                       .on_status = on_status};

@@ -335,7 +335,7 @@ static bool is_verified(struct site_run *r)
 {
     return site_is_serving(&r->source) && site_is_serving(&r->standby) &&
            r->standby.process->standby->state.equal_rev == r->history_rev &&
-           status_problem(r->standby.process->standby) == NULL &&
+           standby_status_problem(r->standby.process->standby) == NULL &&
            has_same_leases(site_core(&r->source), site_core(&r->standby));
 }
 
@@ -385,8 +385,9 @@ static void restore_run(struct site_run *r)
 static bool is_promoted(struct site_run *r)
 {
     struct standby *s = site_is_serving(&r->standby) ? r->standby.process->standby : NULL;
-    if (s != NULL && !s->is_promoted && !replace_is_promoting(s) && prng_chance(&r->prng, 1, 100)) {
-        replace_promote(s, r->source.start_ms >= NEVER_MS);
+    if (s != NULL && !s->is_promoted && !standby_replace_is_promoting(s) &&
+        prng_chance(&r->prng, 1, 100)) {
+        standby_replace_start(s, r->source.start_ms >= NEVER_MS ? REPLACE_FORCED : REPLACE_PLANNED);
         struct sim_disk *disk = sim_host_disk(r->standby.host);
         if (r->has_faults && prng_chance(&r->prng, 1, 2)) {
             sim_disk_power_cut_after(disk, sim_disk_op_count(disk) + site_draw(r, 0, 150));

@@ -156,7 +156,7 @@ def test_other_web_pages_cannot_read_it(t):
         c.request('POST', '/v3/kv/range', '{"key":"YQ=="}', headers)
         r = c.getresponse()
         return r.status, r.getheader('Access-Control-Allow-Origin')
-    assert post(Origin='http://evil.example') == (200, None)
+    assert post(Origin='http://evil.example') == (403, None)
     assert post(Host='evil.example')[0] == 421
     assert 'can read the decrypted backup' in m.output()
 

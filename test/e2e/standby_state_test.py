@@ -1,10 +1,15 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests a standby's status, verification, leases, users and linearizable reads, with Cairn as the source."""
+import http.client
 import json
 import re
+import socket
+import subprocess
+
+import pytest
 
 from api import LEASE
-from cairn_test import Server, until
+from cairn_test import HANG_S, Server, until
 from conditions import expect_cleared, expect_condition
 from grpc_client import Client
 from standby import ROOT_USER, Load, Source, Standby, backup_findings, check_state_follows, granted_ttl, restore_source, value_of
@@ -72,6 +77,7 @@ def test_verify_finds_what_the_resume_check_misses(t):
     source.ctl('put', 'a', 'old')
     source.ctl('put', 'b', 'same')
     s.catch_up()
+    s.ctl('backup', 'wait')
     s.stop()
     restore_source(source)
     source.ctl('put', 'a', 'new')
@@ -79,6 +85,8 @@ def test_verify_finds_what_the_resume_check_misses(t):
     s.start().catch_up()
     out, _, rc = s.ctl('standby', 'verify', ok=False)
     assert rc == 1 and 'the standby differs: at revision 3' in out, out
+    for command in (['get', 'wrong.db'], ['check']):
+        assert 'wrong data' in ''.join(s.ctl('backup', *command, ok=False)[:2]), command
     s.stop()
     expect_condition(s.start(), 'standby_differs')
     assert s.ctl('get', 'a', ok=False)[2] == 1 and backup_findings(s)[1] == 1
@@ -88,7 +96,8 @@ def test_verify_finds_what_the_resume_check_misses(t):
     source.ctl('compaction', str(s.catch_up()))
     s.ctl('standby', 'verify')
     expect_cleared(s, 'standby_differs')
-    assert value_of(s, 'a') == 'again'
+    until('the backup is trusted again', lambda: s.ctl('backup', 'check', ok=False)[2] == 0)
+    assert value_of(s.restore('latest').start(), 'a') == 'again'
 
 
 def test_stale_users_are_reported(t):
@@ -99,10 +108,11 @@ def test_stale_users_are_reported(t):
     (obstacle / 'file').mkdir(parents=True)
     source.caller().add_user('alice')
     out, _, rc = s.ctl('standby', 'verify', ok=False)
-    assert rc == 1 and 'users         stale: cannot write' in out, out
+    assert rc == 1 and 'users and roles: cannot write' in out, out
     expect_condition(s, 'standby_stale')
     until('the backup reports it', lambda: 'standby-stale' in backup_findings(s)[0])
     obstacle.rename(t.dir / 'obstacle')
+    s.ctl('standby', 'verify')
     expect_cleared(s, 'standby_stale')
     assert 'alice' in s.ctl('user', 'list')[0] and not obstacle.exists()
 
@@ -112,9 +122,10 @@ def test_authentication_is_enabled_later(t):
     s = Standby(source, args=['--standby-user=root', '--standby-password=root']).start()
     s.catch_up()
     Client(source.members[0].plain_port).enable_auth()
+    until('anonymous clients get no keys', lambda: 'serves no keys' in s.ctl('get', 'a', '--consistency=s', ok=False)[1])
     until('the standby has authentication', lambda: s.ctl('standby', 'verify', ok=False) and s.ctl('get', 'a', ok=False)[2] != 0 and
           json.loads(s.ctl('auth', 'status', '-w', 'json', ROOT_USER, ok=False)[0] or '{}').get('enabled'))
-    assert 'user name is empty' in s.ctl('get', 'a', ok=False)[1]
+    until('it asks for a user', lambda: 'user name is empty' in s.ctl('get', 'a', ok=False)[1])
 
 
 def test_many_leases_and_a_reused_id(t):
@@ -144,3 +155,63 @@ def test_verify_copies_other_users_at_the_same_auth_revision(t):
     source.ctl('role', 'add', 'current')
     s.start().ctl('standby', 'verify')
     assert s.ctl('role', 'list')[0] == 'current\n'
+
+
+def test_deleted_user_gets_no_keys_and_causes_no_snapshot(t):
+    source = Source(t).create()
+    source.caller().add_user('alice', ('READ', b'a', b'b'))
+    lease = source.caller().grant(600)
+    source.caller().put(b'a', b'', lease=lease)
+    s = Standby(source, args=['--standby-snapshot-interval=1h', '--standby-verify-interval=1s']).start()
+    t.processes.append(watch := subprocess.Popen([t.bin('cairnctl'), f'--endpoints={s.endpoint}', '--user=alice:alice', 'watch', 'a', '--rev=1'],
+                                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True))
+    assert watch.stdout.readline() == 'PUT\n'
+    source.ctl('user', 'delete', 'alice')
+    assert 'serves no keys' in watch.communicate(timeout=HANG_S)[0]
+    source.cut()
+    s.stop()
+    s.start()
+    for command in (['get', 'a', '--consistency=s'], ['watch', 'a'], ['snapshot', 'save', 'copy.db'], ['lease', 'timetolive', '--keys', f'{lease:x}']):
+        assert 'serves no keys' in s.ctl(*command, ok=False)[1], command
+    source.cut(False)
+    until('it has compared the users', lambda: 'standby verify' in s.status()['users_problem'])
+    assert source.snapshots() == 1
+    s.ctl('standby', 'verify')
+    assert source.snapshots() == 2 and s.ctl('get', 'a')[0] == 'a\n\n' and s.ctl('user', 'list')[0] == 'root\n'
+
+
+def test_ports_and_certificate(t):
+    s = Standby(Source(t, has_auth=False).create()).start()
+
+    def post(**headers):
+        c = http.client.HTTPConnection('127.0.0.1', s.client_port, timeout=HANG_S)
+        c.request('POST', '/v3/kv/range', '{"key": "YQ==", "serializable": true}', headers)
+        return c.getresponse().status
+    assert [post(), post(Origin=s.url), post(Origin='http://evil.example'), post(Origin='null'), post(Host='evil.example')] == [200, 200, 403, 403, 421]
+    with pytest.raises(ConnectionRefusedError):
+        socket.create_connection(('127.0.0.1', s.peer_port))
+    s.stop()
+    (cert := t.dir / 'own.crt').write_bytes((s.source.certs / 'server.crt').read_bytes())
+    s.args += ['--cors=http://page.example:8080', '--host-whitelist=name.example', f'--standby-cert={cert}']
+    s.start().catch_up()
+    assert [post(Origin='http://page.example:8080'), post(Host='name.example'), post(Host='evil.example')] == [200, 200, 421]
+    assert re.search(r'^cairn_\w*expir.*"standby"', s.get('/metrics')[1], re.M)
+    cert.write_text('damaged')
+    expect_condition(s, 'certificate_reload_rejected')
+
+
+def test_verify_follows_the_majority_of_the_endpoints(t):
+    """Two single members have the same cluster ID and the same last revision, but differ before it."""
+    sources = [Source(t.part(name), has_auth=False) for name in 'ab']
+    for source, value in zip(sources, 'ab'):
+        source.members[0].args += ['--initial-advertise-peer-urls=https://127.0.0.1:1', '--initial-cluster=m1=https://127.0.0.1:1']
+        source.create().ctl('put', 'a', value)
+        source.ctl('put', 'b', 'same')
+    same, other = (f'http://127.0.0.1:{source.members[0].plain_port}' for source in sources)
+    s = Standby(sources[0]).start()
+    for urls, text in (([same, same, 'http://127.0.0.1:1'], 'failed: http://127.0.0.1:1'), ([other, same, same], 'a member of the source is corrupt'),
+                       ([same, other, other], 'the standby differs')):
+        s.stop()
+        s.args += [f'--standby-of={",".join(urls)}']
+        out, _, rc = s.start().ctl('standby', 'verify', ok=False)
+        assert rc == 1 and text in out and (s.get('/readyz')[0] == 200) == (urls.count(same) == 2), out

@@ -2,7 +2,6 @@
 """Tests --standby-of with Cairn as the source. test/interop/standby_etcd_test.py has etcd as the source, and long runs."""
 import json
 import re
-import shutil
 import subprocess
 import time
 
@@ -140,8 +139,14 @@ def test_restored_source_is_not_followed(t, writes, flags, reason):
         s.stop()
 
     # The advice.
-    shutil.rmtree(s.data_dir)
-    Standby(source, has_backup=True, name='new').start().assert_equal()
+    if 'replaced' in reason:
+        assert 'belongs to another cluster' in s.start().ctl('standby', 'reseed', ok=False)[1]
+        s = Standby(source, has_backup=True, name='new').start()
+    else:
+        s.start().ctl('standby', 'reseed')
+    s.assert_equal()
+    s.ctl('backup', 'wait')
+    assert value_of(s.restore('latest').start(), 'a') == value_of(source, 'a')
 
 
 def test_compaction_at_the_newest_revision(t):
@@ -195,23 +200,25 @@ def test_changed_password_is_reported(t):
     s.catch_up()
     source.ctl('user', 'passwd', 'root', '--interactive=false', input='other\n')
     assert 'CAIRN_STANDBY_PASSWORD' in str(expect_condition(s, 'standby_not_following'))
+    assert 'serves no keys' in s.ctl('get', 'a', '--consistency=s', ok=False)[1]
     source.ctl('user', 'passwd', 'root', '--interactive=false', input='root\n')
+    until('a verification', lambda: s.ctl('standby', 'verify', ok=False)[2] == 0)
     s.assert_equal()
 
 
-def test_full_standby_resumes_with_a_larger_quota(t):
+def test_quota_applies_only_after_a_promotion(t):
     source = Source(t, has_auth=False).create()
     s = Standby(source, args=['--quota-backend-bytes=2000000']).start()
     source.caller().fill(b'/big/', 15000, b'v' * 200)
-    until('the quota is reached', lambda: 'database space exceeded' in s.ctl('doctor', '-w', 'json', ok=False)[0])
-    s.ctl('quota', '--set=1GiB')
     s.assert_equal()
+    s.ctl('standby', 'promote', '--force', '--yes')
+    s.ctl('put', 'a', '1')
+    assert s.json('quota')['quota_bytes'] > 2000000
 
 
 def test_refusals_change_nothing(t):
     source = Source(t).create()
     source.caller().add_user('alice')
-    source.caller().fill(b'/big/', 5000, b'v' * 200)
     revision = source.revision()
 
     def refused(text, *args, password='root'):
@@ -224,7 +231,6 @@ def test_refusals_change_nothing(t):
     refused('needs a user with the root role', '--standby-user=', password='')
     refused('certificate', f'--standby-cacert={source.certs}/peer-ca.crt')
     refused('connection refused', f'--standby-of=https://127.0.0.1:{free_port()}')
-    refused('Set --quota-backend-bytes', '--quota-backend-bytes=1000000')
     refused('remove --wal-dir', f'--wal-dir={t.dir}/wal')
     refused('remove --restore', '--restore=latest')
     refused('a URL contains credentials', '--standby-of=https://root:secret@127.0.0.1:1')

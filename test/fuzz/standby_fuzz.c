@@ -48,9 +48,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                           .on_overlap = on_overlap,
                           .on_revision = on_revision,
                           .arg = store};
-    (void)!assembler_add(&a, slice_make(data, size), false);
+    (void)!standby_assembler_add(&a, slice_make(data, size), false);
     (void)entry_apply(store, slice_make(data, size));
-    assembler_deinit(&a);
+    standby_assembler_deinit(&a);
     mvcc_destroy(store);
     lessor_destroy(lessor);
     fake_backend_destroy(backend);

@@ -13,13 +13,18 @@ from cluster import Cluster
 from grpc_client import Client, Status, user
 
 ROOT_USER = '--user=root:root'
+AUTOMATIC = '--standby-snapshot-interval=1s'
 
 
 class Relay:
-    """Forwards a loopback port. While `is_cut` is set, it passes nothing on and closes nothing, like a lost link."""
+    """Forwards a loopback port. While `is_cut` is set, it passes nothing on and closes nothing, like a lost link.
 
-    def __init__(self, t, target):
-        self.port, self.target, self.is_cut, self.is_closed = free_port(), target, False, False
+    With `rate`, its connections share that many bytes per second toward the client.
+    """
+
+    def __init__(self, t, target, port=None):
+        self.port, self.target, self.is_cut, self.is_closed = port or free_port(), target, False, False
+        self.rate, self.free_at = None, 0
         self.listener = socket.create_server(('127.0.0.1', self.port))
         t.at_end.append(self.close)
         threading.Thread(target=self.accept, daemon=True).start()
@@ -45,8 +50,11 @@ class Relay:
                         time.sleep(0.05)
                         continue
                     for s in readable:
-                        if not (data := s.recv(1 << 16)):
+                        if not (data := s.recv(1 << 14 if self.rate else 1 << 16)):
                             return
+                        if (rate := self.rate) and s is far:
+                            self.free_at = max(self.free_at, time.monotonic()) + len(data) / rate
+                            time.sleep(max(0, self.free_at - time.monotonic()))
                         (far if s is near else near).sendall(data)
         except OSError:
             pass
@@ -75,6 +83,10 @@ class Source(Cluster):
     def revision(self):
         return self.json('get', 'x')['header']['revision']
 
+    def snapshots(self):
+        """Returns the number of snapshots that the members have begun to send, in all their runs."""
+        return sum(path.read_text().count('sending database snapshot to client') for m in self.members for path in self.t.dir.glob(f'{m.name}-*.log'))
+
     def cut(self, is_cut=True):
         for m in self.members:
             m.relay.is_cut = is_cut
@@ -96,6 +108,11 @@ class Standby(Server):
             self.repository.mkdir()
             self.args += [f'--backup-to=file://{self.repository}', '--backup-interval=1s']
         self.args += args
+
+    def wait_ready(self):
+        """A standby that has stopped or differs serves, but is not ready."""
+        self.until('the standby serves', lambda: self.probe('/readyz?exclude=standby')[0] == 200)
+        return self
 
     def ctl(self, *args, **kw):
         # Each login is a write. A command that is expected to fail must not fail at its login.
@@ -175,7 +192,7 @@ def check_state_follows(source, is_on_request=True):
     caller.add_user('alice', ('READWRITE', b'a', b'b'))
     caller.add_user('bob')
     ended = caller.grant(600)
-    s = Standby(source, has_backup=True).start()
+    s = Standby(source, has_backup=True, args=[] if is_on_request else [AUTOMATIC]).start()
     s.catch_up()
     reader = user(s.client_port, 'alice')
     for i in range(300):
@@ -212,6 +229,7 @@ class Load:
 
     def __init__(self, source, seed):
         self.source, self.random, self.is_done, self.count = source, random.Random(seed), False, 0
+        self.failures = []
         self.thread = threading.Thread(target=self.run)
 
     def __enter__(self):
@@ -245,7 +263,8 @@ class Load:
                 caller = caller or self.source.caller(self.random.choice(self.source.members))
                 self.change(caller)
                 time.sleep(0.003)
-            except Status:
+            except Status as e:
+                self.failures.append(str(e))
                 caller = caller and caller.close()
                 time.sleep(0.1)
 
@@ -285,11 +304,13 @@ def run_faults(standby, secs, seed):
     """Injects faults under load for `secs` seconds, and compares the hashes after every third round."""
     r, end, rounds, checks, changes = random.Random(seed), time.monotonic() + secs, 0, 0, 0
     while time.monotonic() < end:
+        snapshots = standby.source.snapshots()
         with Load(standby.source, r.random()) as load:
             for _ in range(3):
                 time.sleep(r.uniform(0.5, 2))
                 print('faults:', inject_fault(r, standby), flush=True)
                 rounds += 1
+        assert standby.source.snapshots() == snapshots > 0
         until('the short leases have expired', lambda: not short_leases_remain(standby.source))
         print('revision, hash, compact revision:', standby.assert_equal(), flush=True)
         checks, changes = checks + 1, changes + load.count

@@ -29,6 +29,8 @@ enum data_dir_entry {
     DATA_DIR_STANDBY,          /* member/cairn/standby: marks a standby, and names its source */
     DATA_DIR_PROMOTED,         /* member/cairn/promoted: the member was a standby */
     DATA_DIR_SOURCE_COPY,      /* member/snap/tmp.source: a snapshot of a standby's source */
+    DATA_DIR_BACKLOG,          /* member/cairn/backlog: the source's revisions during a download */
+    DATA_DIR_NEW_BACKLOG,      /* restore.backlog: the same, until the new member is built */
     DATA_DIR_OLD_DB,           /* member/cairn/db.damaged: the database that a resync replaced */
     DATA_DIR_BACKUP_TIMELINES, /* member/backup-timelines: those that the cluster wrote */
     DATA_DIR_BACKUP_FINGERPRINTS, /* member/backup-fingerprints: of a restored snapshot */

@@ -308,7 +308,9 @@ void core_quota_changed(struct core *c, struct core_quota_set *q, int err)
     ensure(c->quota.is_saving);
     c->quota.is_saving = false;
     q->is_persisted = err == 0;
-    c->config.quota_bytes = q->bytes == 0 ? LIMIT_QUOTA_BYTES_DEFAULT : q->bytes;
+    if (!c->config.is_standby) { /* there, the saved value applies after a promotion */
+        c->config.quota_bytes = q->bytes == 0 ? LIMIT_QUOTA_BYTES_DEFAULT : q->bytes;
+    }
     log_info("changed the storage quota", LOG_I64("quota-size-bytes", c->config.quota_bytes));
     if (err != 0) {
         log_warn("failed to save the new storage quota; the old quota applies after a restart",

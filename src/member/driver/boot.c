@@ -421,7 +421,8 @@ static int make_core(struct boot *b)
         .has_inherited_version = pin_check_is_version_inherited(&b->snap, &b->contents),
         .request_bytes_max = dc->request_bytes_max,
         .txn_ops_max = dc->txn_ops_max,
-        .quota_bytes = quota_of(d),
+        .quota_bytes =
+            dc->is_standby ? -1 : quota_of(d), /* a standby must hold all that its source does */
         .quota_floor_bytes =
             dc->quota_floor_bytes == 0 ? LIMIT_QUOTA_FLOOR_BYTES : dc->quota_floor_bytes,
         .compaction_batch =

@@ -12,14 +12,14 @@
 #include "httpapi/path.h"
 #include "httpapi/websocket_handshake.h"
 
-static bool allows_any(const struct strv *l)
+static bool allows_any(const struct httpapi *api, const struct strv *l)
 {
-    return l == NULL || l->count == 0 || strv_contains(l, "*");
+    return l == NULL || l->count == 0 ? !api->o.rejects_other_sites : strv_contains(l, "*");
 }
 
 static bool list_has(const struct strv *l, struct slice s)
 {
-    for (size_t i = 0; i < l->count; i++) {
+    for (size_t i = 0; l != NULL && i < l->count; i++) {
         if (slice_equal_cstr(s, l->items[i])) {
             return true;
         }
@@ -66,7 +66,8 @@ static void reject_host(struct net_http_req *req, struct slice host)
 static bool is_host_allowed(const struct httpapi *api, struct net_http_req *req)
 {
     const struct strv *l = api->o.host_whitelist;
-    return net_http_is_tls(req) || allows_any(l) ||
+    return net_http_is_tls(req) || allows_any(api, l) ||
+           (api->o.rejects_other_sites && httpapi_is_trusted_host(api, req)) ||
            list_has(l, host_name(net_http_header(req, "Host")));
 }
 
@@ -90,8 +91,7 @@ bool httpapi_is_trusted_host(const struct httpapi *api, struct net_http_req *req
 {
     struct slice host = host_name(net_http_header(req, "Host"));
     bool is_trusted = net_http_is_tls(req) || is_ip_address(host) ||
-                      slice_equal_cstr(host, "localhost") ||
-                      (api->o.host_whitelist != NULL && list_has(api->o.host_whitelist, host));
+                      slice_equal_cstr(host, "localhost") || list_has(api->o.host_whitelist, host);
     const struct membership *ms = core_members(driver_core(api->o.driver));
     for (size_t i = 0; !is_trusted && i < ms->count; i++) {
         const struct strv *urls = &ms->members[i].client_urls;
@@ -119,9 +119,9 @@ static bool is_common_name_ignored(const struct httpapi *api, struct net_http_re
 void httpapi_cors_init(struct httpapi *api)
 {
     const struct strv *l = api->o.cors;
-    api->is_any_origin = allows_any(l);
-    api->origin_count = api->is_any_origin ? 1 : l->count;
-    api->origins = mem_alloc_array(api->origin_count, sizeof(*api->origins));
+    api->is_any_origin = allows_any(api, l);
+    api->origin_count = api->is_any_origin ? 1 : l == NULL ? 0 : l->count;
+    api->origins = mem_alloc_array(api->origin_count + 1, sizeof(*api->origins));
     for (size_t i = 0; i < api->origin_count; i++) {
         struct slice origin = api->is_any_origin ? SLICE_LIT("*") : slice_cstr(l->items[i]);
         const struct net_http_header headers[] = {
@@ -159,8 +159,7 @@ bool httpapi_is_trusted_origin(void *arg, struct slice origin)
 {
     const struct httpapi *api = arg;
     /* "*" names no origin, and any page can obtain the origin "null". */
-    return slice_has_prefix(origin, SLICE_LIT("http")) && api->o.cors != NULL &&
-           list_has(api->o.cors, origin);
+    return slice_has_prefix(origin, SLICE_LIT("http")) && list_has(api->o.cors, origin);
 }
 
 /* Browsers do not apply CORS to WebSocket, so the server enforces what they would: another origin
@@ -188,6 +187,10 @@ static const char *websocket_origin_error(const struct httpapi *api, struct net_
  * already applied the same rule to client certificates. */
 static const char *origin_error_of(const struct httpapi *api, struct net_http_req *req)
 {
+    /* CORS hides only the response, and does not prevent a request such as a defragmentation. */
+    if (api->o.rejects_other_sites && !api->is_any_origin && net_http_is_cross_site(req)) {
+        return "Request rejected: the Origin is not allowed.\n";
+    }
     if (net_http_is_cross_site(req) && websocket_token_cookie(req).data != NULL) {
         return "Request rejected: another origin may not use the cookie \"token\". Send the token "
                "in "

@@ -47,6 +47,8 @@ struct httpapi_options {
      * everything. */
     const struct strv *cors;
     const struct strv *host_whitelist;
+    /* Instead, an empty list allows no other origin, and only hosts that cannot be rebound. */
+    bool rejects_other_sites;
     enum httpapi_console_mode console;     /* requires `grpc` */
     const struct httpapi_process *process; /* NULL disables /debug/ */
     bool has_pprof;

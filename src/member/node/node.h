@@ -131,6 +131,7 @@ struct node_config {
     enum httpapi_console_mode console;
     const struct strv *cors; /* NULL allows all, as for host_whitelist */
     const struct strv *host_whitelist;
+    bool rejects_other_sites; /* as in httpapi_options */
     /* TLS. Each is NULL if no URL needs it. */
     const struct net_tls_factory *client_tls;      /* for https:// in client_urls */
     const struct net_tls_factory *client_http_tls; /* for client_http_urls */

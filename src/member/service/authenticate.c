@@ -95,7 +95,7 @@ int service_identify_pinned(struct grpc_call *call, struct pinned_user *pin, str
     if (err == 0) {
         client_quota_set_identity(grpc_call_quota(call), out->user, true);
     }
-    return err;
+    return err != 0 || pin == NULL ? err : standby_check_keys(s); /* long-lived calls send keys */
 }
 
 /* The core authenticates reads. This only assigns the connection to its user's quota, once. */
@@ -122,15 +122,16 @@ int service_check_access(struct grpc_call *call, enum service_access access)
 {
     struct service *s = grpc_call_service(call);
     struct auth_info identity;
-    if (!core_auth_is_enabled(s->core)) {
-        return 0;
+    int err = access == SERVICE_ROOT_KEYS ? standby_check_keys(s) : 0;
+    if (err != 0 || !core_auth_is_enabled(s->core)) {
+        return err;
     }
-    int err = service_identify(call, &identity);
+    err = service_identify(call, &identity);
     if (err != 0) {
         return err;
     }
-    return access == SERVICE_ROOT ? core_auth_check_root(s->core, &identity)
-                                  : core_auth_check_authenticated(s->core, &identity);
+    return access != SERVICE_ANY_USER ? core_auth_check_root(s->core, &identity)
+                                      : core_auth_check_authenticated(s->core, &identity);
 }
 
 bool service_authorize(struct grpc_call *call, enum service_access access)
@@ -192,8 +193,10 @@ void service_call_read(struct service_call *sc)
         sc->caller.common_name = copy_into(&sc->credentials, credentials.common_name);
     }
     sc->read.caller = &sc->caller;
-    if (sc->service->o.standby_source != NULL && sc->req.kind != CORE_BARRIER &&
-        !sc->read.is_serializable) {
+    bool reads_standby = sc->service->o.standby_source != NULL && sc->req.kind != CORE_BARRIER;
+    if (reads_standby && standby_check_keys(sc->service) != 0) {
+        service_call_reject(sc, ERR_RPC_STANDBY_USERS);
+    } else if (reads_standby && !sc->read.is_serializable) {
         standby_read_submit(sc);
     } else {
         service_call_submit(sc);

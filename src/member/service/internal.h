@@ -214,8 +214,9 @@ COLD void service_reject_malformed(struct grpc_call *call, int err);
 /* ---- caller identity (authenticate.c) ---- */
 
 enum service_access {
-    SERVICE_ANY_USER, /* any authenticated user */
-    SERVICE_ROOT,     /* a user with the root role */
+    SERVICE_ANY_USER,  /* any authenticated user */
+    SERVICE_ROOT,      /* a user with the root role */
+    SERVICE_ROOT_KEYS, /* root, for a response that names keys; see standby_check_keys */
 };
 
 /* Returns the call's auth token. Its data is NULL if there is none. */
@@ -304,6 +305,8 @@ void backup_register(struct service *s, struct grpc_server *server);
 void space_register(struct service *s, struct grpc_server *server);
 /* Registers cairnpb.Health. */
 void conditions_register(struct service *s, struct grpc_server *server);
+/* Returns ERR_RPC_STANDBY_USERS if no client may read keys, even without authentication; or 0. */
+MUST_USE int standby_check_keys(const struct service *s);
 /* Registers cairnpb.Standby. */
 void standby_register(struct service *s, struct grpc_server *server);
 /* Submits a linearizable read of keys once the standby has its source's current revision. A

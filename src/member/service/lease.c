@@ -100,10 +100,11 @@ int service_check_lease_access(struct grpc_call *call, const struct lease_time *
 {
     struct service *s = service_of(call);
     struct auth_info identity;
-    if (!core_auth_is_enabled(s->core)) {
-        return 0;
+    int err = count > 0 ? standby_check_keys(s) : 0;
+    if (err != 0 || !core_auth_is_enabled(s->core)) {
+        return err;
     }
-    int err = service_identify(call, &identity);
+    err = service_identify(call, &identity);
     if (err == 0) {
         err = core_auth_check_authenticated(s->core, &identity);
     }

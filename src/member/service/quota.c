@@ -95,7 +95,7 @@ static void prefixes_on_message(struct grpc_call *call, struct slice msg)
         service_reject_malformed(call, err);
         return;
     }
-    if (!service_authorize(call, SERVICE_ROOT)) {
+    if (!service_authorize(call, SERVICE_ROOT_KEYS)) {
         return;
     }
     struct buf *out = service_scratch(s);

@@ -67,6 +67,7 @@ enum service_compaction {
 enum service_standby_method {
     SERVICE_STANDBY_STATUS,
     SERVICE_STANDBY_VERIFY,
+    SERVICE_STANDBY_RESEED,
     SERVICE_STANDBY_PROMOTE
 };
 
@@ -80,6 +81,7 @@ struct service_standby {
     /* Handles a method of api/standby.proto, and appends its response. */
     void (*handle)(void *arg, enum service_standby_method method, bool is_forced, struct buf *out);
     void *arg;
+    bool withholds_keys; /* from all clients. Call service_on_auth_changed after a change. */
 };
 
 struct service_options {

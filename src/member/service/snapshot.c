@@ -362,7 +362,9 @@ static void on_view(struct service_call *sc)
 void snapshot_on_message(struct grpc_call *call, struct slice msg)
 {
     (void)msg;
-    if (service_authorize_root_raw(call)) {
+    if (standby_check_keys(grpc_call_service(call)) != 0) {
+        service_reject(call, ERR_RPC_STANDBY_USERS);
+    } else if (service_authorize_root_raw(call)) {
         struct service_call *sc =
             service_call_begin(grpc_call_service(call), call, CORE_VIEW, on_view);
         sc->method_data = sc->service->rechecks.epoch;

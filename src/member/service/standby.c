@@ -10,6 +10,11 @@
 
 enum { READS_MAX = 16384 }; /* above it, only clients within their fair share may wait */
 
+int standby_check_keys(const struct service *s)
+{
+    return s->o.standby != NULL && s->o.standby->withholds_keys ? ERR_RPC_STANDBY_USERS : 0;
+}
+
 /* ---- linearizable reads ---- */
 
 static void round_start(struct service *s);
@@ -27,8 +32,9 @@ static void on_round(void *service, int64_t revision, uint64_t end_ms)
         struct service_call *sc = LIST_ENTRY(n, struct service_call, req.node);
         list_remove(n);
         s->standby_reads.count--;
-        if (revision == 0) {
-            service_call_reject(sc, ERR_RPC_STANDBY_READ);
+        int err = revision == 0 ? ERR_RPC_STANDBY_READ : standby_check_keys(s);
+        if (err != 0) {
+            service_call_reject(sc, err);
         } else {
             sc->read.is_serializable = true;
             service_call_submit(sc);
@@ -93,6 +99,11 @@ static void verify_on_message(struct grpc_call *call, struct slice msg)
     handle(call, msg, SERVICE_STANDBY_VERIFY);
 }
 
+static void reseed_on_message(struct grpc_call *call, struct slice msg)
+{
+    handle(call, msg, SERVICE_STANDBY_RESEED);
+}
+
 static void promote_on_message(struct grpc_call *call, struct slice msg)
 {
     handle(call, msg, SERVICE_STANDBY_PROMOTE);
@@ -101,6 +112,7 @@ static void promote_on_message(struct grpc_call *call, struct slice msg)
 static const struct grpc_method standby_methods[] = {
     SERVICE_UNARY(STANDBY_SERVICE, "Status", status_on_message, service_on_cancel),
     SERVICE_UNARY(STANDBY_SERVICE, "Verify", verify_on_message, service_on_cancel),
+    SERVICE_UNARY(STANDBY_SERVICE, "Reseed", reseed_on_message, service_on_cancel),
     SERVICE_UNARY(STANDBY_SERVICE, "Promote", promote_on_message, service_on_cancel),
 };
 

@@ -118,7 +118,7 @@ static void look_on_message(struct grpc_call *call, struct slice msg)
     int err = service_varint_field(msg, 1, &sizes);
     if (err != 0) {
         service_reject_malformed(call, err);
-    } else if (service_authorize(call, SERVICE_ROOT)) {
+    } else if (service_authorize(call, SERVICE_ROOT_KEYS)) {
         struct buf *out = service_scratch(s);
         put_response(s, out, (size_t)sizes);
         grpc_call_finish_unary(call, buf_slice(out));

@@ -450,6 +450,7 @@ static const char *denial_text(int err)
 {
     switch (err) {
     case 0: return NULL;
+    case ERR_RPC_STANDBY_USERS: return err_text(err);
     case ERR_RPC_INVALID_AUTH_TOKEN:
         return "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token";
     case ERR_RPC_AUTH_OLD_REVISION:
@@ -465,10 +466,11 @@ static const char *permission_error(struct watch_call *wc, const struct wire_wat
 {
     struct core *core = wc->watches->service->core;
     struct auth_info identity;
-    if (!core_auth_is_enabled(core)) {
-        return NULL;
+    int err = standby_check_keys(wc->watches->service);
+    if (err != 0 || !core_auth_is_enabled(core)) {
+        return denial_text(err);
     }
-    int err = service_identify(wc->call, &identity);
+    err = service_identify(wc->call, &identity);
     if (err == 0) {
         err = core_auth_check_read(core, &identity, req->key, req->range_end);
     }

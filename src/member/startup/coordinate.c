@@ -9,6 +9,7 @@
 #include <inttypes.h>
 
 #include "backup/recovery/restored_cluster.h"
+#include "base/bytes.h"
 #include "membership/initial_cluster.h"
 #include "startup/manual_restore_internal.h"
 
@@ -21,17 +22,12 @@ static bool is_excluded(const struct manual_restore *m, const struct startup_pee
     return manual_is_excluded(m, p->name, p->urls.items[0]);
 }
 
-static uint64_t higher(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 /* Returns the highest revision of any machine's data. */
 static uint64_t machines_revision(const struct startup *st)
 {
     uint64_t highest = 0;
     for (size_t i = 0; i < st->peer_count; i++) {
-        highest = higher(highest, st->peers[i].status.position.revision);
+        highest = u64_max(highest, st->peers[i].status.position.revision);
     }
     return highest;
 }
@@ -40,17 +36,17 @@ static uint64_t machines_revision(const struct startup *st)
 static uint64_t start_revision_min(const struct manual_restore *m)
 {
     const struct startup *st = m->st;
-    uint64_t highest = higher(machines_revision(st), (uint64_t)m->point.revision);
+    uint64_t highest = u64_max(machines_revision(st), (uint64_t)m->point.revision);
     for (size_t i = 0; i < st->peer_count; i++) {
         const struct restore_markers *list = &st->peers[i].markers;
         for (const struct restore_marker *e = list->items; e < list->items + list->count; e++) {
             bool may_have_served =
                 e->cluster_id != m->marker.cluster_id && e->phase != RESTORE_CANCELED;
-            highest = higher(highest, may_have_served ? e->start_revision : 0);
+            highest = u64_max(highest, may_have_served ? e->start_revision : 0);
         }
     }
-    return higher((uint64_t)backup_bump_revision((int64_t)highest),
-                  (uint64_t)st->min_start_revision);
+    return u64_max((uint64_t)backup_bump_revision((int64_t)highest),
+                   (uint64_t)st->min_start_revision);
 }
 
 /* Returns true if the coordinator of `other` may still commit it. Silence is no permission. */
@@ -297,7 +293,7 @@ static void consequences_print(const struct manual_restore *m)
 {
     const struct startup *st = m->st;
     int64_t newest =
-        (int64_t)higher(machines_revision(st), (uint64_t)manual_backup_end(m).revision);
+        (int64_t)u64_max(machines_revision(st), (uint64_t)manual_backup_end(m).revision);
     struct buf names = BUF_INIT, silent = BUF_INIT;
     if (m->options->source == RESTORE_FROM_DISK && m->options->path[0] == '\0') {
         manual_print(
@@ -420,7 +416,7 @@ static int stage(struct manual_restore *m)
 {
     manual_reservation_release(m); /* of an interrupted run */
     m->marker.start_revision =
-        higher(start_revision_min(m), (uint64_t)m->st->options.start_revision);
+        u64_max(start_revision_min(m), (uint64_t)m->st->options.start_revision);
     m->facts.is_staged = true;
     return member_build(m);
 }

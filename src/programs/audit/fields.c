@@ -226,6 +226,7 @@ static const struct row {
     {"Space", "SetQuota", CHANGES, {{"quota", FORM_NUMBER, {1}}}},
     {"Space", NULL, READS, {{0}}},
     {"Standby", "Promote", CHANGES, {{"force", FORM_NUMBER, {1}}}},
+    {"Standby", "Reseed", CHANGES, {{0}}},
     {"Standby", NULL, READS, {{0}}},
     {"Backup", NULL, READS, {{0}}},
     {"Upgrade", "Status", READS, {{0}}},

@@ -546,14 +546,16 @@ void server_tls_close(struct server_tls *t)
 
 bool server_tls_is_used(const struct server_tls *t)
 {
-    return t->contexts[CONTEXT_CLIENT] != NULL || t->contexts[CONTEXT_PEER] != NULL;
+    return t->contexts[CONTEXT_CLIENT] != NULL || t->contexts[CONTEXT_PEER] != NULL ||
+           t->contexts[SERVER_TLS_STANDBY] != NULL;
 }
 
 /* ---- certificate rotation ---- */
 
 const char *server_tls_context_name(const struct server_tls *t, size_t i)
 {
-    static const char *const own[SERVER_TLS_CONTEXTS] = {"client", "peer", "outgoing peer"};
+    static const char *const own[SERVER_TLS_CONTEXTS] = {"client", "peer", "outgoing peer",
+                                                         "standby"};
     return t->names != NULL ? t->names[i] : own[i];
 }
 

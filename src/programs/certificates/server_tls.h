@@ -27,7 +27,7 @@ enum server_tls_result {
     SERVER_TLS_LOGGED,          /* the fatal line is already logged */
 };
 
-enum { SERVER_TLS_CONTEXTS = 3 };
+enum { SERVER_TLS_STANDBY = 3, SERVER_TLS_CONTEXTS };
 
 /* The certificate files of one side, after --auto-tls was applied. */
 struct server_tls_files {
@@ -44,7 +44,7 @@ struct server_tls {
     const char *const *names; /* of the contexts, for the log; NULL: the defaults */
     struct cert_renewal *pki; /* --pki-dir (certificates/renewal.h); owned; NULL without it */
     struct server_tls_files client, peer;
-    /* client, peer listen, peer dial; each may be NULL */
+    /* client, peer listen, peer dial, a standby's source; each may be NULL */
     struct tls_context *contexts[SERVER_TLS_CONTEXTS];
     struct net_tls_profile client_source;      /* gRPC ports: h2 */
     struct net_tls_profile client_http_source; /* HTTP-only ports */
@@ -76,7 +76,7 @@ void server_tls_close(struct server_tls *t);
 void server_tls_reload(struct server_tls *t, bool is_forced);
 /* Returns the name of contexts[i] for messages; not to be freed. */
 const char *server_tls_context_name(const struct server_tls *t, size_t i);
-/* Returns true if any listener uses TLS, so that there are files to watch. */
+/* Returns true if a listener or the standby uses TLS, so that there are files to watch. */
 bool server_tls_is_used(const struct server_tls *t);
 
 /* ---- periodic reload ---- */

@@ -753,8 +753,8 @@ static void build_http(const struct flags *f, struct config *c, struct node_conf
 {
     flag_list(f, FLAG_ID_CORS, &c->cors);
     flag_list(f, FLAG_ID_HOST_WHITELIST, &c->host_whitelist);
-    m->cors = &c->cors;
-    m->host_whitelist = &c->host_whitelist;
+    m->cors = flag_is_given(f, FLAG_ID_CORS) ? &c->cors : NULL;
+    m->host_whitelist = flag_is_given(f, FLAG_ID_HOST_WHITELIST) ? &c->host_whitelist : NULL;
     m->has_json_gateway = flag_bool(f, FLAG_ID_ENABLE_GRPC_GATEWAY);
     m->has_pprof =
         flag_bool(f, FLAG_ID_ENABLE_PPROF) || strcmp(flag_text(f, FLAG_ID_LOG_LEVEL), "debug") == 0;

@@ -49,6 +49,7 @@ static const char *name_of(struct slice labels)
         {"peer-client",
          {"outgoing peer certificate", "outgoing peer certificate chain", "peer CA"}},
         {"backup", {NULL, NULL, "CA for the backup repository"}},
+        {"standby", {"standby certificate", "standby certificate chain", "CA for the source"}},
     };
     for (size_t i = 0; i < ARRAY_LEN(roles); i++) {
         for (size_t k = 0; k < ARRAY_LEN(kinds); k++) {

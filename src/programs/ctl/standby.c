@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `standby status`, `standby verify` and `standby promote` (api/standby.proto). Not available as
- * etcdctl.
+ * The `standby` commands (api/standby.proto). Not available as etcdctl.
  *
  * The server does the work, and these commands poll its status. Interrupting one therefore cancels
  * nothing.
@@ -257,7 +256,7 @@ static int run_verify(struct cli_ctx *ctx)
     return session_close(&s, rc != 0 ? rc : status_print(&s));
 }
 
-/* ---- promote ---- */
+/* ---- promote and reseed ---- */
 
 static int force_confirm(struct session *s)
 {
@@ -290,7 +289,7 @@ static int force_confirm(struct session *s)
                                    "not confirmed, so nothing was changed. In a script, add --yes");
 }
 
-/* The server restarts to complete the promotion, so it may be unreachable for a while. */
+/* The server restarts to complete either, so it may be unreachable for a while. */
 static int status_await(struct session *s)
 {
     struct ctl *c = s->c;
@@ -305,7 +304,7 @@ static int status_await(struct session *s)
         }
         buf_clear(&c->advice);
         if (!is_down || env_mono_ms(c->env) >= end_ms) {
-            buf_append_cstr(&c->advice, "  The promotion may have succeeded. Check the server's "
+            buf_append_cstr(&c->advice, "  The command may have succeeded. Check the server's "
                                         "log, and run `cairnctl standby status`.\n");
             return rc;
         }
@@ -313,24 +312,57 @@ static int status_await(struct session *s)
     }
 }
 
-static int promotion_await(struct session *s)
+static struct slice stage_of(const struct session *s, bool is_reseed)
+{
+    return wire_pb_slice(is_reseed ? s->status.reseed_stage : s->status.promotion->stage);
+}
+
+static int stages_await(struct session *s, bool is_reseed)
 {
     struct ctl *c = s->c;
     struct slice printed = SLICE_NULL;
     uint64_t printed_ms = 0;
     int rc = 0;
-    for (; rc == 0 && s->status.promotion->stage.len > 0; rc = status_await(s)) {
-        struct slice stage = wire_pb_slice(s->status.promotion->stage);
+    for (; rc == 0 && stage_of(s, is_reseed).len > 0; rc = status_await(s)) {
+        struct slice stage = stage_of(s, is_reseed);
         bool is_same_step = printed.len > 0 && memchr(stage.data, ',', stage.len) != NULL &&
                             stage.data[0] == printed.data[0];
         if (!slice_equal(stage, printed) &&
             (!is_same_step || env_mono_ms(c->env) - printed_ms >= PROGRESS_MS)) {
-            buf_printf(&c->err, "Promoting: %.*s\n", TEXT(s->status.promotion->stage));
+            buf_printf(&c->err, "%s: %.*s\n", is_reseed ? "Reseeding" : "Promoting", TEXT(stage));
             ctl_flush(c);
             printed = stage;
             printed_ms = env_mono_ms(c->env);
         }
     }
+    return rc;
+}
+
+static int run_reseed(struct cli_ctx *ctx)
+{
+    struct session s;
+    int rc = session_open(ctx, STANDBY "Reseed", &s);
+    uint64_t cluster_id = s.status.cluster_id;
+    rc = rc != 0 ? rc : stages_await(&s, true);
+    if (rc == 0 && is_promoted(&s)) {
+        rc = cli_fail(&s.c->fail, CLI_RC_ERROR, "this member was promoted, and has no source");
+    } else if (rc == 0 && s.status.cluster_id == cluster_id) {
+        rc = cli_fail(&s.c->fail, CLI_RC_ERROR, "the standby was not reseeded: %.*s%s",
+                      TEXT(s.status.reseed_failure),
+                      s.status.reseed_failure.len == 0 ? "it has restarted. Run the command again"
+                                                       : "");
+    } else if (rc == 0) {
+        buf_append_cstr(
+            &s.c->out,
+            "Reseeded. `cairnctl standby status` shows when the standby has caught up.\n");
+    }
+    return session_close(&s, rc);
+}
+
+static int promotion_await(struct session *s)
+{
+    struct ctl *c = s->c;
+    int rc = stages_await(s, false);
     if (rc != 0 || is_promoted(s)) {
         return rc;
     }
@@ -379,11 +411,21 @@ const struct cli_cmd ctl_standby_cmds[] = {
      .brief = "Compare the standby's data with its source's",
      .detail =
          "Copies the source's leases, users and roles now, and then compares the hashes of all "
-         "keys at one revision. One member of the source reads its whole database for that. "
-         "Exits with status 1 unless the hashes are equal.\n\n"
+         "keys. Each endpoint of the source reads its whole database for that, one after another. "
+         "If the source has users or roles, one may also send a snapshot. "
+         "Exits with status 1 unless all hashes are equal.\n\n"
          "For a schedule, start the standby with --standby-verify-interval.",
      .example = "  @ standby verify",
      .run = run_verify},
+    {.use = "reseed",
+     .brief = "Replace the standby's data with a new snapshot of its source",
+     .detail =
+         "Use it when the standby has stopped following, or differs from its source. The standby "
+         "serves its old data during the download, restarts once, and keeps that data in "
+         "member.old-REVISION, in place of earlier such directories. It continues if this command "
+         "is interrupted.",
+     .example = "  @ standby reseed",
+     .run = run_reseed},
     {.use = "promote",
      .brief = "Turn the standby into a writable cluster",
      .detail =

@@ -398,6 +398,8 @@ static void startup_signals_init(void)
         os_signal_exit_on(SIGTERM);
         os_signal_exit_on(SIGINT);
     }
+    os_signal_block(SIGTERM, false); /* either may be pending since before a restart */
+    os_signal_block(SIGINT, false);
 }
 
 /* Installs the signal handlers. */

@@ -402,7 +402,8 @@ static void collect_tracing(const struct server *s, struct metrics *m)
 static void collect_certificates(const struct server *s, struct metrics *m)
 {
     /* In the order of server_tls.contexts. Label values are stable, unlike the names in the log. */
-    static const char *const names[SERVER_TLS_CONTEXTS] = {"server", "peer", "peer-client"};
+    static const char *const names[SERVER_TLS_CONTEXTS] = {"server", "peer", "peer-client",
+                                                           "standby"};
     const struct server_tls *tls = s->config.tls;
     struct certificate_role roles[SERVER_TLS_CONTEXTS + 1] = {
         [SERVER_TLS_CONTEXTS] = {"backup", backup_agent_tls_context(s->parts->backup)}};

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "server/server.h"
 
+#include <signal.h>
+
 #include "base/limits.h"
 #include "base/log.h"
 #include "os/os.h"
@@ -32,10 +34,19 @@ void server_notify_init(void)
 
 /* ---- node events ---- */
 
+/* The process may execute itself again. A signal stays pending for the next image, because no handler
+ * would report it after the event loop has ended. */
+static void stop_signals_defer(void)
+{
+    os_signal_block(SIGTERM, true);
+    os_signal_block(SIGINT, true);
+}
+
 static void on_standby_switched(void *arg)
 {
     struct server *s = arg;
     s->must_restart = true;
+    stop_signals_defer();
     server_stop(s);
 }
 
@@ -112,6 +123,7 @@ static void on_join_change(void *arg, const struct autopilot_change *change)
 static void on_removed(void *arg)
 {
     ((struct server *)arg)->is_removed = true;
+    stop_signals_defer();
 }
 
 static const struct node_events events = {

@@ -17,6 +17,11 @@ static bool has_text(const struct flags *f, enum flag_id id)
     return flag_text(f, id)[0] != '\0';
 }
 
+static bool is_interval(const struct flags *f, enum flag_id id)
+{
+    return flag_int(f, id) == 0 || flag_int(f, id) >= NS_PER_S;
+}
+
 /* A standby has one member, whose data comes only from its source and is in one directory. */
 static int flags_check(const struct server_run *r, struct buf *error)
 {
@@ -41,9 +46,11 @@ static int flags_check(const struct server_run *r, struct buf *error)
     } else if (strchr(flag_text(f, FLAG_ID_STANDBY_OF), '@') != NULL) {
         buf_append_cstr(error, "a URL contains credentials. Use --standby-user and "
                                "CAIRN_STANDBY_PASSWORD");
-    } else if (flag_int(f, FLAG_ID_STANDBY_VERIFY_INTERVAL) != 0 &&
-               flag_int(f, FLAG_ID_STANDBY_VERIFY_INTERVAL) < NS_PER_S) {
-        buf_append_cstr(error, "--standby-verify-interval must be 0 or at least 1s");
+    } else if (!is_interval(f, FLAG_ID_STANDBY_VERIFY_INTERVAL) ||
+               !is_interval(f, FLAG_ID_STANDBY_SNAPSHOT_INTERVAL)) {
+        buf_append_cstr(
+            error,
+            "--standby-snapshot-interval and --standby-verify-interval must be 0 or at least 1s");
     } else if (has_text(f, FLAG_ID_STANDBY_USER) != has_text(f, FLAG_ID_STANDBY_PASSWORD)) {
         buf_append_cstr(error, "set both --standby-user and CAIRN_STANDBY_PASSWORD, or neither");
     }
@@ -66,18 +73,19 @@ int server_standby_open(void *run, bool has_data, struct buf *error)
     if (has_source) {
         flag_list(f, FLAG_ID_STANDBY_OF, &endpoints);
     }
-    const struct standby_options o = {.wait = os_wait(r->env),
-                                      .endpoints = &endpoints,
-                                      .cert = flag_text(f, FLAG_ID_STANDBY_CERT),
-                                      .key = flag_text(f, FLAG_ID_STANDBY_KEY),
-                                      .ca = flag_text(f, FLAG_ID_STANDBY_CACERT),
-                                      .user = flag_text(f, FLAG_ID_STANDBY_USER),
-                                      .password = flag_text(f, FLAG_ID_STANDBY_PASSWORD),
-                                      .verify_interval_s =
-                                          flag_int(f, FLAG_ID_STANDBY_VERIFY_INTERVAL) / NS_PER_S,
-                                      .tls = &r->standby_tls,
-                                      .has_data = has_data,
-                                      .on_status = server_startup_status};
+    const struct standby_options o = {
+        .wait = os_wait(r->env),
+        .endpoints = &endpoints,
+        .cert = flag_text(f, FLAG_ID_STANDBY_CERT),
+        .key = flag_text(f, FLAG_ID_STANDBY_KEY),
+        .ca = flag_text(f, FLAG_ID_STANDBY_CACERT),
+        .user = flag_text(f, FLAG_ID_STANDBY_USER),
+        .password = flag_text(f, FLAG_ID_STANDBY_PASSWORD),
+        .verify_interval_s = flag_int(f, FLAG_ID_STANDBY_VERIFY_INTERVAL) / NS_PER_S,
+        .snapshot_interval_s = flag_int(f, FLAG_ID_STANDBY_SNAPSHOT_INTERVAL) / NS_PER_S,
+        .tls = &r->standby_tls,
+        .has_data = has_data,
+        .on_status = server_startup_status};
     err = err == 0 && has_source && !is_promoted ? flags_check(r, &reason) : err;
     err = err != 0 ? err : standby_open(&o, &sc->member, &sc->standby, &reason);
     if (err == 0 && !has_source && !is_promoted) {
@@ -86,6 +94,9 @@ int server_standby_open(void *run, bool has_data, struct buf *error)
     if (err != 0) {
         buf_printf(error, "cannot start the standby: %s", buf_cstr(&reason));
         os_loop_run_for(r->env, 0); /* the event loop frees the connections to the source */
+    }
+    if (r->standby_tls.context != NULL && r->tls.contexts[SERVER_TLS_STANDBY] == NULL) {
+        r->tls.contexts[SERVER_TLS_STANDBY] = tls_context_ref(r->standby_tls.context);
     }
     strv_deinit(&endpoints);
     buf_deinit(&reason);

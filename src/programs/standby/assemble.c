@@ -4,7 +4,7 @@
 #include "base/err.h"
 #include "base/hash.h"
 
-uint64_t assembler_digest(uint64_t digest, bool is_delete, const struct wire_kv *kv)
+uint64_t standby_assembler_digest(uint64_t digest, bool is_delete, const struct wire_kv *kv)
 {
     const int64_t numbers[] = {(int64_t)kv->key.len, (int64_t)kv->value.len, kv->create_revision,
                                kv->version, kv->lease};
@@ -23,9 +23,13 @@ static int revision_end(struct assembler *a)
 {
     a->complete_rev = next_rev(a);
     a->is_open = false;
-    int err = a->complete_rev == a->overlap_rev ? a->on_overlap(a->arg, a->digest)
-                                                : a->on_revision(a->arg, a->complete_rev, &a->body);
+    int err = a->complete_rev != a->overlap_rev ? a->on_revision(a->arg, a->complete_rev, &a->body)
+              : a->on_overlap != NULL           ? a->on_overlap(a->arg, a->digest)
+                                                : 0;
     buf_clear(&a->body);
+    if (err == 0 && a->last.has_kv && a->on_last_event != NULL) {
+        a->on_last_event(a->arg, &a->last);
+    }
     return err;
 }
 
@@ -42,9 +46,10 @@ static int event_add(struct assembler *a, struct slice encoded)
         return err != 0 ? err : ERR_RPC_REVISION_NOT_NEXT;
     }
     a->is_open = true;
+    a->last = e;
     if (a->complete_rev == 0) {
-        a->digest =
-            assembler_digest(a->is_last_only ? 0 : a->digest, e.type == WIRE_EVENT_DELETE, &e.kv);
+        a->digest = standby_assembler_digest(a->is_last_only ? 0 : a->digest,
+                                             e.type == WIRE_EVENT_DELETE, &e.kv);
         return 0;
     }
     if (a->body.len == 0) {
@@ -60,24 +65,23 @@ static int event_add(struct assembler *a, struct slice encoded)
     return 0;
 }
 
-int assembler_add(struct assembler *a, struct slice response, bool is_fragment)
+int standby_assembler_add(struct assembler *a, struct slice response, bool is_fragment)
 {
     struct wire_scan s;
-    bool has_events = false;
     int err = 0;
+    a->last.has_kv = false;
     for (wire_scan_init(&s, response); err == 0 && wire_scan_next(&s);) {
         if (s.field == WIRE_WATCH_EVENTS && s.type == WIRE_LEN) {
-            has_events = true;
             err = event_add(a, s.bytes);
         }
     }
     if (err != 0 || s.err != 0) {
         return err != 0 ? err : ERR_MALFORMED;
     }
-    return has_events && !is_fragment ? revision_end(a) : 0;
+    return a->last.has_kv && !is_fragment ? revision_end(a) : 0;
 }
 
-void assembler_deinit(struct assembler *a)
+void standby_assembler_deinit(struct assembler *a)
 {
     buf_deinit(&a->body);
 }

@@ -1,102 +1,162 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Streams a snapshot of the source into a file.
+ * Streams a snapshot of the source into a file, and the revisions of that time into another.
  *
- * The event loop collects chunks while a job hashes and writes the previous ones. The last 32 bytes
- * received are always held back, because at the end they are the snapshot's SHA-256 hash.
+ * While etcd sends a snapshot, it cannot reuse freed pages, and a defragmentation blocks all its
+ * requests. The download therefore runs only while the source's Status shows that it is well (S8).
+ *
+ * The event loop collects data while a job writes the previous part. The last 32 bytes of the
+ * snapshot are always held back, because at the end they are its SHA-256 hash.
  */
 #include <inttypes.h>
 
-#include "base/hash.h"
+#include "base/limits.h"
+#include "base/log.h"
 #include "standby/internal.h"
 
 enum { FILE_MODE = 0600, STALL_MS = 60000, WRITE_BYTES = 1 << 20, RECEIVED_BYTES_MAX = 8 << 20 };
-enum { SNAPSHOT_REMAINING = 2, SNAPSHOT_BLOB = 3 };
+enum { STATUS_INTERVAL_MS = 200, FORECAST_MS = 5000, QUOTA_PERCENT_MAX = 90, ARENA_BYTES = 256 };
 
 /* ---- the job ---- */
 
-static int disk_failed(struct standby *s, int err, struct buf *error)
+static int space_check(struct standby *s, struct buf *error)
 {
+    uint64_t free_bytes, needed = s->download.needed_bytes;
+    if (s->env->disk->ops->free_space(s->env->disk, s->data_dir, &free_bytes) != 0 ||
+        free_bytes >= needed) {
+        return 0;
+    }
+    buf_printf(error,
+               "the disk has %" PRIu64 " MiB free, but the source's snapshot needs %" PRIu64
+               " MiB. Free space, for example by removing " STANDBY_OLD_PREFIX "* in %s",
+               free_bytes >> 20, (needed >> 20) + 1, s->data_dir);
+    return ERR_NO_SPACE;
+}
+
+static int stream_write(struct standby *s, struct download_stream *t, struct buf *error)
+{
+    struct env_disk *disk = s->env->disk;
+    struct slice data = buf_slice(&t->writing);
+    unsigned flags = ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC | ENV_OPEN_BACKGROUND;
+    int err = t->file != NULL ? 0 : disk->ops->open(disk, t->path, flags, FILE_MODE, &t->file);
+    err = err != 0 || data.len == 0 ? err
+                                    : t->file->ops->write_at(t->file, &data, 1, t->written_bytes);
+    err = err != 0 || !s->download.is_last ? err : t->file->ops->sync(t->file);
+    t->written_bytes += data.len;
     if (err != 0) {
-        buf_printf(error, "cannot write %s: ", s->download.path);
-        env_disk_error(s->env->disk, error);
+        buf_printf(error, "cannot write %s: ", t->path);
+        env_disk_error(disk, error);
     }
     return err;
 }
 
-static int file_create(struct standby *s, struct buf *error)
+/* Leaves the hash of the written snapshot in `digest`. */
+static void files_close(struct download *d, uint8_t digest[SHA256_BYTES])
 {
-    struct download *d = &s->download;
-    struct env_disk *disk = s->env->disk;
-    uint64_t free_bytes;
-    if (disk->ops->free_space(disk, s->data_dir, &free_bytes) == 0 &&
-        free_bytes < d->needed_bytes) {
-        buf_printf(error,
-                   "the disk has %" PRIu64 " MiB free, but the source's snapshot needs %" PRIu64
-                   " MiB. Free space, for example by removing " STANDBY_OLD_PREFIX "* in %s",
-                   free_bytes >> 20, (d->needed_bytes >> 20) + 1, s->data_dir);
-        return ERR_NO_SPACE;
+    struct env_file *files[] = {d->snapshot.file, d->backlog.file};
+    for (size_t i = 0; i < ARRAY_LEN(files); i++) {
+        if (files[i] != NULL) {
+            files[i]->ops->close(files[i]);
+        }
     }
-    unsigned flags = ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC | ENV_OPEN_BACKGROUND;
-    d->sha = sha256_create();
-    return disk_failed(s, disk->ops->open(disk, d->path, flags, FILE_MODE, &d->file), error);
-}
-
-/* Leaves the hash of the written bytes in `digest`. */
-static void file_close(struct download *d, uint8_t digest[SHA256_BYTES])
-{
     if (d->sha != NULL) {
         sha256_finish(d->sha, digest);
     }
-    if (d->file != NULL) {
-        d->file->ops->close(d->file);
-    }
     d->sha = NULL;
-    d->file = NULL;
+    d->snapshot.file = d->backlog.file = NULL;
 }
 
-static int file_write(struct standby *s, struct buf *error)
+void standby_download_remove(const struct standby *s)
 {
-    struct download *d = &s->download;
-    struct slice data = slice_make(d->writing.data, d->writing.len - SHA256_BYTES);
-    int err = d->file != NULL ? 0 : file_create(s, error);
-    if (err == 0 && data.len > 0) {
-        sha256_update(d->sha, data.data, data.len);
-        err = disk_failed(s, d->file->ops->write_at(d->file, &data, 1, d->written_bytes), error);
-        d->written_bytes += data.len;
+    const char *paths[] = {s->download.snapshot.path, s->download.backlog.path};
+    for (size_t i = 0; i < ARRAY_LEN(paths) && paths[i] != NULL; i++) {
+        (void)env_remove_large(s->env->disk, paths[i]);
     }
-    return err != 0 || !d->is_last ? err : disk_failed(s, d->file->ops->sync(d->file), error);
 }
 
 static int job_run(struct standby *s, struct buf *error)
 {
     struct download *d = &s->download;
     uint8_t digest[SHA256_BYTES] = {0};
-    int err = d->is_aborted ? ERR_CLOSED : file_write(s, error);
-    if (err != 0 || d->is_last) {
-        file_close(d, digest);
+    int err = d->is_aborted ? ERR_CLOSED : space_check(s, error);
+    err = err != 0 ? err : stream_write(s, &d->snapshot, error);
+    err = err != 0 || d->backlog.path == NULL ? err : stream_write(s, &d->backlog, error);
+    sha256_update(d->sha, d->snapshot.writing.data, d->snapshot.writing.len);
+    if (d->is_last) {
+        files_close(d, digest);
     }
-    if (err == 0 && d->is_last &&
-        memcmp(digest, d->writing.data + d->writing.len - SHA256_BYTES, SHA256_BYTES) != 0) {
+    if (err == 0 && d->is_last && memcmp(digest, d->digest, SHA256_BYTES) != 0) {
         buf_append_cstr(error, "the source's snapshot does not match its checksum");
         err = ERR_CHECKSUM;
     }
-    if (err != 0) {
-        (void)env_remove_large(s->env->disk, d->path);
+    if (err != 0 && d->is_last) {
+        standby_download_remove(s);
     }
     return err;
 }
 
-/* ---- the stream ---- */
-
-static void fail(struct download *d, int err, const char *reason)
+/* Passes all but the last `kept` received bytes to the job. */
+static void stream_flush(struct download_stream *t, size_t kept)
 {
+    struct buf spare = t->writing;
+    t->writing = t->received;
+    t->received = spare;
+    buf_clear(&t->received);
+    if (kept > 0) {
+        t->writing.len -= kept;
+        buf_append(&t->received, t->writing.data + t->writing.len, kept);
+    }
+    if (t->call != NULL) {
+        client_call_resume(t->call);
+    }
+}
+
+static void job_start(struct standby *s, enum download_stage stage)
+{
+    struct download *d = &s->download;
+    const struct buf *received = &d->snapshot.received;
+    size_t kept = received->len < SHA256_BYTES ? received->len : SHA256_BYTES;
+    d->stage = stage;
+    d->is_aborted = d->err != 0;
+    d->is_last = stage == DOWNLOAD_CLOSING;
+    d->needed_bytes =
+        d->total_bytes - d->snapshot.written_bytes + (s->node != NULL ? STANDBY_RESERVE_BYTES : 0);
+    if (kept > 0) {
+        memcpy(d->digest, received->data + received->len - kept, kept);
+    }
+    stream_flush(&d->snapshot, kept);
+    stream_flush(&d->backlog, 0);
+    standby_job_run(s, &d->job, job_run);
+}
+
+/* ---- the streams ---- */
+
+/* Ends all calls. `err` is 0 if the snapshot is complete. The first error counts. */
+static void receive_end(struct standby *s, int err, const char *reason)
+{
+    struct download *d = &s->download;
     if (d->err == 0) {
         d->err = err;
         standby_reason(d->failure, "%s", reason);
     }
-    if (d->call != NULL) {
-        client_call_cancel(d->call);
+    d->stage = d->stage < DOWNLOAD_RECEIVED ? DOWNLOAD_RECEIVED : d->stage;
+    if (d->snapshot.call != NULL) {
+        client_call_cancel(d->snapshot.call);
+    }
+    if (d->backlog.call != NULL) {
+        client_call_cancel(d->backlog.call);
+    }
+    standby_source_request_end(&d->status);
+    standby_wake(s);
+}
+
+static void on_received(struct standby *s, struct download_stream *t)
+{
+    if (t->received.len >= RECEIVED_BYTES_MAX) {
+        client_call_pause(t->call);
+    }
+    if (t->received.len >= WRITE_BYTES && !s->download.job.is_busy) {
+        standby_wake(s);
     }
 }
 
@@ -104,117 +164,225 @@ static void on_chunk(void *standby, struct slice response)
 {
     struct standby *s = standby;
     struct download *d = &s->download;
-    struct wire_scan scan;
-    uint64_t remaining = 0;
-    /* The hash detects a malformed chunk. */
-    for (wire_scan_init(&scan, response); wire_scan_next(&scan);) {
-        if (scan.field == SNAPSHOT_REMAINING) {
-            remaining = scan.number;
-        } else if (scan.field == SNAPSHOT_BLOB && scan.type == WIRE_LEN) {
-            buf_append_slice(&d->received, scan.bytes);
-            d->bytes += scan.bytes.len;
-        }
+    Etcdserverpb__SnapshotResponse r;
+    struct arena arena;
+    arena_init(&arena, ARENA_BYTES);
+    int err = wire_pb_unpack_borrowed(&etcdserverpb__snapshot_response__descriptor, response,
+                                      &arena, &r.base);
+    if (err == 0 && d->bytes == 0 && r.remaining_bytes <= INT64_MAX) {
+        d->total_bytes = r.blob.len + r.remaining_bytes + SHA256_BYTES;
     }
-    d->total_bytes = d->bytes + remaining;
-    d->progress_ms = env_mono_ms(s->env);
-    if (d->received.len >= RECEIVED_BYTES_MAX && !d->is_paused) {
-        d->is_paused = true;
-        client_call_pause(d->call);
+    if (err != 0 || r.blob.len > d->total_bytes - d->bytes) {
+        receive_end(s, ERR_MALFORMED,
+                    "the source's snapshot is malformed, or longer than announced");
+    } else if (r.blob.len > 0) {
+        buf_append_slice(&d->snapshot.received, wire_pb_slice(r.blob));
+        d->bytes += r.blob.len;
+        d->progress_ms = env_mono_ms(s->env);
+        on_received(s, &d->snapshot);
     }
-    if (d->received.len >= WRITE_BYTES && !d->job.is_busy) {
-        standby_wake(s);
+    arena_deinit(&arena);
+}
+
+static void on_snapshot_done(void *standby, const struct client_status *status)
+{
+    struct standby *s = standby;
+    char reason[STANDBY_REASON_BYTES] = "";
+    s->download.snapshot.call = NULL;
+    if (standby_source_error(status) != 0) {
+        standby_source_failure(s, status, reason);
+    }
+    receive_end(s, standby_source_error(status), reason);
+}
+
+static int on_revision(void *standby, int64_t revision, struct buf *body)
+{
+    struct standby *s = standby;
+    (void)revision;
+    wire_append_message(&s->download.backlog.received, 1, buf_slice(body));
+    on_received(s, &s->download.backlog);
+    return 0;
+}
+
+/* If this watch ends early, the source's history may still cover the rest. */
+static void on_watch_response(void *standby, struct slice response)
+{
+    struct standby *s = standby;
+    if (standby_source_header(response).cluster_id == s->state.cluster_id &&
+        standby_assembler_add(&s->download.assembler, response, false) != 0) {
+        client_call_cancel(s->download.backlog.call);
     }
 }
 
-static void on_done(void *standby, const struct client_status *status)
+static void on_watch_done(void *standby, const struct client_status *status)
 {
-    struct standby *s = standby;
+    (void)status;
+    ((struct standby *)standby)->download.backlog.call = NULL;
+}
+
+static void streams_start(struct standby *s)
+{
     struct download *d = &s->download;
-    d->call = NULL;
-    if (d->err == 0 && (d->err = source_error(status)) != 0) {
-        source_failure(s, status, d->failure);
-    } else if (d->bytes <= SHA256_BYTES) {
-        fail(d, ERR_TRUNCATED, "the source sent an empty snapshot");
+    log_info("requesting a snapshot of the source", LOG_U64("bytes", d->total_bytes));
+    d->stage = DOWNLOAD_RECEIVING;
+    d->start_ms = d->progress_ms = env_mono_ms(s->env);
+    d->client = standby_source_connect(s, 0, s->endpoints.count);
+    d->snapshot.call =
+        standby_source_start(d->client, SOURCE_SNAPSHOT, NULL,
+                             (struct client_call_options){
+                                 .on_message = on_chunk, .on_done = on_snapshot_done, .arg = s});
+    if (d->backlog.path != NULL) {
+        d->backlog.call = standby_source_watch(
+            d->client, d->assembler.overlap_rev, WATCH_ALL,
+            (struct client_call_options){
+                .on_message = on_watch_response, .on_done = on_watch_done, .arg = s});
     }
+}
+
+/* ---- the source's health ---- */
+
+/* The file grows only when its free pages are used up, or are too fragmented. */
+static void status_assess(struct standby *s, const Etcdserverpb__StatusResponse *r)
+{
+    struct download *d = &s->download;
+    char reason[STANDBY_REASON_BYTES];
+    int64_t setting = r->dbsizequota != 0 ? r->dbsizequota : s->member->driver.quota_bytes;
+    uint64_t quota = setting == 0 ? LIMIT_QUOTA_BYTES_DEFAULT : (uint64_t)setting;
+    uint64_t file = (uint64_t)r->dbsize, used = (uint64_t)r->dbsizeinuse;
+    if (d->stage < DOWNLOAD_RECEIVING) {
+        int64_t revision = standby_source_header(buf_slice(&d->status.response)).revision;
+        d->total_bytes = d->file_bytes = u64_max(d->file_bytes, file);
+        d->used_bytes = u64_max(d->used_bytes, used);
+        d->assembler.overlap_rev =
+            revision < d->assembler.overlap_rev ? revision : d->assembler.overlap_rev;
+    }
+    uint64_t elapsed_ms = u64_max(env_mono_ms(s->env) - d->start_ms, FORECAST_MS / 4);
+    uint64_t growth = (u64_max(used, d->used_bytes) - d->used_bytes) / elapsed_ms * FORECAST_MS;
+    if (u64_max(used + growth, file > d->file_bytes ? file : 0) >=
+        quota / 100 * QUOTA_PERCENT_MAX) {
+        standby_reason(
+            reason,
+            "the source uses %" PRIu64 " of %" PRIu64 " MiB, and grows during a snapshot. %s"
+            "Raise its quota, or try again with fewer writes or a faster link",
+            used >> 20, quota >> 20,
+            r->dbsizequota != 0 ? "" : "Set --quota-backend-bytes to the source's value. ");
+        receive_end(s, ERR_LIMIT, reason);
+    }
+}
+
+/* The client uses the endpoints in turn, and any of them may be sending the snapshot. */
+static void status_tick(struct standby *s)
+{
+    struct download *d = &s->download;
+    char reason[STANDBY_REASON_BYTES];
+    uint64_t now = env_mono_ms(s->env);
+    if (d->status.err != 0) {
+        standby_reason(reason,
+                       "canceled to protect the source, which does not report its status: %s",
+                       d->status.failure);
+        receive_end(s, d->status.err, reason);
+    } else if (d->status.response.len > 0) {
+        d->status_count++;
+        status_assess(s, &d->status.as.status);
+        standby_source_request_end(&d->status);
+    }
+    if (d->err == 0 && (d->status_count % s->endpoints.count != 0 || now >= d->status_ms)) {
+        d->status_ms = now + STATUS_INTERVAL_MS;
+        standby_source_request(s, &d->status, SOURCE_STATUS, NULL);
+    }
+}
+
+/* ---- lifecycle ---- */
+
+bool standby_download_is_allowed(const struct standby *s)
+{
+    return s->snapshot_interval_s > 0 &&
+           standby_wall_ms(s) / 1000 - s->state.snapshot_s > s->snapshot_interval_s;
+}
+
+void standby_download_start(struct standby *s, const char *path, bool watches)
+{
+    struct download *d = &s->download;
+    ensure(d->stage == DOWNLOAD_IDLE);
+    standby_download_deinit(d);
+    d->stage = DOWNLOAD_CHECKING;
+    d->sha = sha256_create();
+    d->snapshot.path =
+        path != NULL ? mem_strdup(path) : data_dir_path(s->data_dir, DATA_DIR_SOURCE_COPY);
+    d->backlog.path = watches ? data_dir_path(s->data_dir, DATA_DIR_NEW_BACKLOG) : NULL;
+    d->assembler = (struct assembler){.overlap_rev = INT64_MAX,
+                                      .bytes_max = STANDBY_REVISION_BYTES_MAX,
+                                      .on_revision = on_revision,
+                                      .arg = s};
     standby_wake(s);
 }
 
-void download_start(struct standby *s, const char *path)
+static void streams_free(struct download *d)
 {
-    struct download *d = &s->download;
-    ensure(!d->is_active);
-    download_deinit(d);
-    d->is_active = true;
-    d->path = mem_strdup(path);
-    d->progress_ms = env_mono_ms(s->env);
-    d->call = source_start(
-        s, SOURCE_SNAPSHOT,
-        (struct client_call_options){.on_message = on_chunk, .on_done = on_done, .arg = s});
+    standby_source_disconnect(&d->client);
+    buf_deinit(&d->snapshot.received);
+    buf_deinit(&d->snapshot.writing);
+    buf_deinit(&d->backlog.received);
+    buf_deinit(&d->backlog.writing);
+    standby_assembler_deinit(&d->assembler);
 }
 
-void download_start_copy(struct standby *s)
-{
-    char *path = data_dir_path(s->data_dir, DATA_DIR_SOURCE_COPY);
-    download_start(s, path);
-    mem_free(path);
-}
-
-static void job_start(struct standby *s)
+static void stage_continue(struct standby *s)
 {
     struct download *d = &s->download;
-    struct buf spare = d->writing;
-    d->is_aborted = d->err != 0;
-    d->is_last = d->call == NULL;
-    d->needed_bytes = d->total_bytes + (s->node != NULL ? STANDBY_RESERVE_BYTES : 0);
-    d->writing = d->received;
-    d->received = spare;
-    buf_clear(&d->received);
-    if (!d->is_aborted) {
-        buf_append(&d->received, d->writing.data + d->writing.len - SHA256_BYTES, SHA256_BYTES);
-    }
-    standby_job_run(s, &d->job, job_run);
-    if (d->is_paused && d->call != NULL) {
-        d->is_paused = false;
-        d->progress_ms = env_mono_ms(s->env);
-        client_call_resume(d->call);
+    if (d->stage == DOWNLOAD_CHECKING && d->status_count >= s->endpoints.count) {
+        job_start(s, DOWNLOAD_CREATING);
+    } else if (d->stage == DOWNLOAD_CREATING) {
+        d->stage = DOWNLOAD_RECORDING; /* first, so that a crash loop cannot repeat the snapshot */
+        s->state.snapshot_s = standby_wall_ms(s) / 1000;
+        standby_save(s);
+    } else if (d->stage == DOWNLOAD_RECORDING && !s->save.is_busy && s->save.err != 0) {
+        receive_end(s, s->save.err, "cannot write member/cairn/standby. Check the disk");
+    } else if (d->stage == DOWNLOAD_RECORDING && !s->save.is_busy) {
+        streams_start(s);
+    } else if (d->stage == DOWNLOAD_RECEIVING &&
+               d->snapshot.received.len + d->backlog.received.len >= WRITE_BYTES) {
+        job_start(s, DOWNLOAD_RECEIVING);
+    } else if (d->stage == DOWNLOAD_RECEIVED) {
+        job_start(s, DOWNLOAD_CLOSING);
+    } else if (d->stage == DOWNLOAD_CLOSING) {
+        d->stage = DOWNLOAD_IDLE;
+        streams_free(d);
     }
 }
 
-void download_tick(struct standby *s)
+void standby_download_tick(struct standby *s)
 {
     struct download *d = &s->download;
-    if (!d->is_active || d->job.is_busy) {
+    if (d->stage == DOWNLOAD_IDLE) {
         return;
     }
-    if (d->job.err != 0) {
-        fail(d, d->job.err, buf_cstr(&d->job.error));
+    if (!d->job.is_busy && d->job.err != 0) {
+        receive_end(s, d->job.err, buf_cstr(&d->job.error));
+    } else if (d->stage == DOWNLOAD_RECEIVING && env_mono_ms(s->env) - d->progress_ms >= STALL_MS) {
+        receive_end(s, ERR_TIMED_OUT, "the download has made no progress for 60 s");
+    } else if (d->stage <= DOWNLOAD_RECEIVING && d->status.call == NULL) {
+        status_tick(s);
     }
-    if (d->job.err != 0 || d->is_last) {
-        d->is_active = false;
-        buf_deinit(&d->received);
-        buf_deinit(&d->writing);
-    } else if (d->call == NULL || d->received.len >= WRITE_BYTES) {
-        job_start(s);
-    } else if (env_mono_ms(s->env) - d->progress_ms >= STALL_MS) {
-        fail(d, ERR_TIMED_OUT, "the source has sent nothing of its snapshot for 60 s");
+    if (!d->job.is_busy) {
+        stage_continue(s);
     }
 }
 
-void download_cancel(struct standby *s)
+void standby_download_cancel(struct standby *s)
 {
-    if (s->download.call != NULL) {
-        fail(&s->download, ERR_CLOSED, "the download was canceled");
+    if (s->download.stage != DOWNLOAD_IDLE && s->download.stage <= DOWNLOAD_RECEIVING) {
+        receive_end(s, ERR_CLOSED, "the download was canceled");
     }
 }
 
-void download_deinit(struct download *d)
+void standby_download_deinit(struct download *d)
 {
-    uint8_t digest[SHA256_BYTES];
-    ensure(!d->job.is_busy && d->call == NULL);
-    file_close(d, digest);
-    buf_deinit(&d->received);
-    buf_deinit(&d->writing);
+    ensure(!d->job.is_busy && d->snapshot.call == NULL);
+    files_close(d, d->digest);
+    streams_free(d);
     buf_deinit(&d->job.error);
-    mem_free(d->path);
+    mem_free(d->snapshot.path);
+    mem_free(d->backlog.path);
     *d = (struct download){0};
 }

@@ -10,8 +10,7 @@
 #include "schema/schema.h"
 #include "standby/internal.h"
 
-enum { LIST_MS = 30000, COMPARE_STEP = 8192 /* IDs per tick */ };
-enum { LIST_LEASES = 2, LEASE_ID = 1, TTL_GRANTED = 4, ENTRY_LEASE = 1 };
+enum { COMPARE_STEP = 8192 /* IDs per tick */, ENTRY_LEASE = 1, LIST_ARENA_BYTES = 1 << 16 };
 
 /* Returns the granted TTL, or 0 for an unknown lease. *out_is_copied is false if the lease is
  * unknown, a placeholder, or has a checkpoint from the seed, which the source may have renewed. */
@@ -23,7 +22,7 @@ static int64_t local_ttl(struct standby *s, int64_t id, bool *out_is_copied)
     return info.granted_ttl_s;
 }
 
-void leases_on_put(void *standby, const struct wire_kv *kv)
+void standby_leases_on_put(void *standby, const struct wire_kv *kv)
 {
     struct standby *s = standby;
     struct leases *l = &s->leases;
@@ -57,39 +56,39 @@ static void comparison_end(struct standby *s, const char *problem)
     l->stage = LEASES_IDLE;
     mem_free(l->ids);
     l->ids = NULL;
-    copy_end(s, &l->copy, problem);
+    standby_copy_end(s, &l->copy, problem);
 }
 
 /* Adds the source's IDs to the local ones. */
 static int ids_sort(struct standby *s, struct buf *error)
 {
     struct leases *l = &s->leases;
-    struct wire_scan list, lease;
-    size_t count = l->id_count;
-    for (wire_scan_init(&list, buf_slice(&l->list.response)); wire_scan_next(&list);) {
-        count++;
-    }
-    l->ids = mem_realloc(l->ids, (count + 1) * sizeof(*l->ids));
-    for (wire_scan_init(&list, buf_slice(&l->list.response)); wire_scan_next(&list);) {
-        wire_scan_init(&lease, list.type == WIRE_LEN ? list.bytes : SLICE_NULL);
-        if (list.field == LIST_LEASES && wire_scan_next(&lease) && lease.field == LEASE_ID) {
-            l->ids[l->id_count++] = (struct lease_time){UINT64_MAX, (int64_t)lease.number};
+    Etcdserverpb__LeaseLeasesResponse list;
+    struct arena arena;
+    arena_init(&arena, LIST_ARENA_BYTES);
+    int err = wire_pb_unpack(&etcdserverpb__lease_leases_response__descriptor,
+                             buf_slice(&l->list.response), &arena, &list.base);
+    if (err == 0) {
+        l->ids = mem_realloc(l->ids, (l->id_count + list.n_leases + 1) * sizeof(*l->ids));
+        for (size_t i = 0; i < list.n_leases; i++) {
+            l->ids[l->id_count++] = (struct lease_time){UINT64_MAX, list.leases[i]->id};
         }
+        lease_times_sort(l->ids, l->id_count); /* by ID, because no lease of a standby expires */
+    } else {
+        buf_printf(error, "cannot read the source's list of leases: %s", err_text(err));
     }
-    lease_times_sort(l->ids, l->id_count); /* by ID, because no lease of a standby expires */
-    if (list.err != 0) {
-        buf_append_cstr(error, "the source's list of leases is malformed");
-    }
-    return list.err;
+    arena_deinit(&arena);
+    return err;
 }
 
 static void list_continue(struct standby *s)
 {
     struct leases *l = &s->leases;
     struct core *core = driver_core(s->driver);
-    if (l->stage == LEASES_IDLE && copy_begin(s, &l->copy)) {
+    if (l->stage == LEASES_IDLE && s->follow.is_verified &&
+        standby_copy_begin(s, &l->copy, STANDBY_POLL_MS)) {
         l->stage = LEASES_LISTING;
-        source_request(s, &l->list, SOURCE_LEASES, SLICE_NULL, LIST_MS);
+        standby_source_request(s, &l->list, SOURCE_LEASES, NULL);
     } else if (l->stage == LEASES_LISTING && l->list.call == NULL && l->list.failure[0] != '\0') {
         comparison_end(s, l->list.failure);
     } else if (l->stage == LEASES_LISTING && l->list.call == NULL) {
@@ -101,7 +100,7 @@ static void list_continue(struct standby *s)
         standby_job_run(s, &l->job, ids_sort);
     } else if (l->stage == LEASES_SORTING && !l->job.is_busy) {
         l->stage = LEASES_COMPARING;
-        source_request_end(&l->list);
+        standby_source_request_end(&l->list);
         if (l->job.err != 0) {
             comparison_end(s, buf_cstr(&l->job.error));
         }
@@ -115,12 +114,9 @@ static void list_continue(struct standby *s)
 static void lookup_start(struct standby *s, int64_t id)
 {
     struct leases *l = &s->leases;
-    struct buf body = BUF_INIT;
-    wire_append_u64(&body, LEASE_ID, (uint64_t)id);
-    l->lookup_ids[l->lookup_count] = id;
-    source_request(s, &l->lookups[l->lookup_count++], SOURCE_LEASE_TTL, buf_slice(&body),
-                   STANDBY_CALL_MS);
-    buf_deinit(&body);
+    Etcdserverpb__LeaseTimeToLiveRequest request = ETCDSERVERPB__LEASE_TIME_TO_LIVE_REQUEST__INIT;
+    l->lookup_ids[l->lookup_count] = request.id = id;
+    standby_source_request(s, &l->lookups[l->lookup_count++], SOURCE_LEASE_TTL, &request.base);
 }
 
 static void round_start(struct standby *s)
@@ -178,9 +174,9 @@ static void round_store(struct standby *s)
         if (c->failure[0] != '\0') {
             failure = c->failure;
         } else {
-            change_append(s, l->lookup_ids[i], (int64_t)source_number(c, TTL_GRANTED), &changes);
+            change_append(s, l->lookup_ids[i], c->as.lease.grantedttl, &changes);
         }
-        source_request_end(c);
+        standby_source_request_end(c);
     }
     l->lookup_count = 0;
     if (changes.len > 0 && s->follow.is_verified) {
@@ -193,7 +189,7 @@ static void round_store(struct standby *s)
     standby_wake(s);
 }
 
-void leases_tick(struct standby *s)
+void standby_leases_tick(struct standby *s)
 {
     struct leases *l = &s->leases;
     bool is_waiting = l->entry.is_busy;
@@ -221,13 +217,29 @@ void leases_tick(struct standby *s)
     }
 }
 
-void leases_end(struct standby *s)
+void standby_leases_drop_unused(struct standby *s, struct standby_request *r)
+{
+    size_t count = core_lease_count(driver_core(s->driver));
+    struct lease_time *ids = mem_alloc_array(count + 1, sizeof(*ids));
+    struct buf changes = BUF_INIT;
+    core_lease_times(driver_core(s->driver), ids);
+    for (size_t i = 0; i < count; i++) {
+        change_append(s, ids[i].id, 0, &changes); /* has no effect on a lease with keys */
+    }
+    if (changes.len > 0) {
+        standby_propose(s, r, &(struct wire_standby){.leases = buf_slice(&changes)});
+    }
+    buf_deinit(&changes);
+    mem_free(ids);
+}
+
+void standby_leases_end(struct standby *s)
 {
     struct leases *l = &s->leases;
     if (l->list.call != NULL) {
         client_call_cancel(l->list.call); /* otherwise a job may be reading its response */
     }
     for (size_t i = 0; i < l->lookup_count; i++) {
-        source_request_end(&l->lookups[i]);
+        standby_source_request_end(&l->lookups[i]);
     }
 }

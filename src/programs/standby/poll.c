@@ -21,7 +21,7 @@ static void current_set(struct standby *s, uint64_t start_ms)
     if (start_ms > s->poll.current_ms) {
         s->poll.current_ms = start_ms;
         s->follow.failure[0] = '\0';
-        s->denials = 0;
+        s->denials = s->follow.failures = 0;
     }
 }
 
@@ -50,7 +50,7 @@ static void read_continue(struct source_read *r)
     }
     if (has_reached(s, r->header.revision)) {
         read_end(r, true);
-    } else if (follow_is_off(s) || env_mono_ms(s->env) - r->start_ms >= READ_MS) {
+    } else if (standby_follow_is_off(s) || env_mono_ms(s->env) - r->start_ms >= READ_MS) {
         if (s->poll.late_rev == 0) {
             s->poll.late_rev = r->header.revision;
             s->poll.late_ms = r->start_ms;
@@ -61,7 +61,7 @@ static void read_continue(struct source_read *r)
 
 static void on_read_response(void *arg, struct slice response)
 {
-    ((struct source_read *)arg)->header = source_header(response);
+    ((struct source_read *)arg)->header = standby_source_header(response);
 }
 
 static void on_read_done(void *arg, const struct client_status *status)
@@ -71,13 +71,13 @@ static void on_read_done(void *arg, const struct client_status *status)
     r->call = NULL;
     r->end_ms = env_mono_ms(s->env);
     s->poll.failure[0] = '\0';
-    if (source_error(status) != 0) {
-        source_failure(s, status, s->poll.failure);
+    if (standby_source_error(status) != 0) {
+        standby_source_failure(s, status, s->poll.failure);
         read_end(r, false);
         return;
     }
-    r->is_busy = false; /* source_check may call poll_end */
-    if (!source_check(s, &r->header, r->local_rev)) {
+    r->is_busy = false; /* standby_source_check may call standby_poll_end */
+    if (!standby_source_check(s, &r->header, r->local_rev)) {
         read_end(r, false);
         return;
     }
@@ -87,7 +87,7 @@ static void on_read_done(void *arg, const struct client_status *status)
         s->poll.source_ms = r->start_ms;
     }
     if (r == &s->poll.own) {
-        standby_wake(s); /* a reseed or a promotion may wait for it */
+        standby_wake(s); /* a promotion may wait for it */
     }
     read_continue(r);
 }
@@ -95,6 +95,7 @@ static void on_read_done(void *arg, const struct client_status *status)
 static void read_start(struct standby *s, struct source_read *r, backup_upstream_fn done,
                        void *user)
 {
+    const Etcdserverpb__RangeRequest range = standby_source_range(0);
     ensure(!r->is_busy);
     s->poll.read_ms = env_mono_ms(s->env);
     *r = (struct source_read){.standby = s,
@@ -103,17 +104,17 @@ static void read_start(struct standby *s, struct source_read *r, backup_upstream
                               .start_ms = s->poll.read_ms,
                               .done = done,
                               .user = user};
-    r->call = source_range(s, 0,
-                           (struct client_call_options){.timeout_ms = READ_MS,
-                                                        .on_message = on_read_response,
-                                                        .on_done = on_read_done,
-                                                        .arg = r});
+    r->call = standby_source_start(s->client, SOURCE_RANGE, &range.base,
+                                   (struct client_call_options){.timeout_ms = READ_MS,
+                                                                .on_message = on_read_response,
+                                                                .on_done = on_read_done,
+                                                                .arg = r});
 }
 
 static void read_start_for(struct standby *s, struct source_read *r, backup_upstream_fn done,
                            void *user)
 {
-    if (standby_is_running(s) && !follow_is_off(s) && s->state.difference[0] == '\0' &&
+    if (standby_is_running(s) && !standby_follow_is_off(s) && s->state.difference[0] == '\0' &&
         env_mono_ms(s->env) >= s->denied_until_ms) {
         read_start(s, r, done, user);
     } else {
@@ -121,25 +122,17 @@ static void read_start_for(struct standby *s, struct source_read *r, backup_upst
     }
 }
 
-void poll_read_for_backup(void *standby, backup_upstream_fn done, void *user)
+void standby_poll_read_for_backup(void *standby, backup_upstream_fn done, void *user)
 {
     read_start_for(standby, &((struct standby *)standby)->poll.for_backup, done, user);
 }
 
-void poll_read_for_clients(void *standby, backup_upstream_fn done, void *user)
+void standby_poll_read_for_clients(void *standby, backup_upstream_fn done, void *user)
 {
     read_start_for(standby, &((struct standby *)standby)->poll.for_clients, done, user);
 }
 
-bool poll_has_read_after(struct standby *s, uint64_t ms)
-{
-    if (s->poll.source_ms <= ms && s->poll.own.start_ms <= ms) {
-        s->poll.read_ms = 0; /* it is due at the next tick */
-    }
-    return s->poll.source_ms > ms;
-}
-
-void poll_applied(struct standby *s)
+void standby_poll_applied(struct standby *s)
 {
     if (s->poll.late_rev != 0 && has_reached(s, s->poll.late_rev)) {
         s->poll.late_rev = 0;
@@ -173,48 +166,42 @@ static int64_t oldest_rev(const struct standby *s)
     return standby_compact_rev(s) > 1 ? standby_compact_rev(s) : 1;
 }
 
-static void on_compaction_response(void *arg, struct slice response)
-{
-    (void)arg;
-    (void)response;
-}
-
 /* No method returns the compact revision, but a watch from an earlier one is canceled with it. A
  * watch that succeeded would make etcd read its whole history, so a Range tests for that first. */
-static void on_compaction_checked(void *arg, const struct client_status *status)
-{
-    struct standby *s = arg;
-    s->poll.compaction_call = NULL;
-    if (source_error(status) == ERR_RPC_COMPACTED && s->poll.checked_rev == oldest_rev(s)) {
-        s->poll.compaction_call =
-            source_watch(s, oldest_rev(s), WATCH_ONE_KEY,
-                         (struct client_call_options){.timeout_ms = STANDBY_CALL_MS,
-                                                      .on_message = on_compaction_watch_response,
-                                                      .on_done = on_compaction_watch_done,
-                                                      .arg = s});
-    }
-}
-
-void poll_tick(struct standby *s)
+static void compaction_tick(struct standby *s)
 {
     struct poll *p = &s->poll;
-    uint64_t now = env_mono_ms(s->env);
-    if (!p->own.is_busy && (p->read_ms == 0 || now - p->read_ms >= READ_INTERVAL_MS)) {
-        read_start(s, &p->own, NULL, NULL);
-    }
-    if (p->compaction_call == NULL && now >= p->compaction_ms) {
-        p->compaction_ms = now + COMPACTION_INTERVAL_MS;
-        p->checked_rev = oldest_rev(s);
-        p->compaction_call =
-            source_range(s, p->checked_rev,
-                         (struct client_call_options){.timeout_ms = STANDBY_CALL_MS,
-                                                      .on_message = on_compaction_response,
-                                                      .on_done = on_compaction_checked,
-                                                      .arg = s});
+    bool is_compacted =
+        p->compaction_check.err == ERR_RPC_COMPACTED && p->checked_rev == oldest_rev(s);
+    p->checked_rev = 0;
+    if (is_compacted) {
+        p->compaction_call = standby_source_watch(
+            s->client, oldest_rev(s), WATCH_ONE_KEY,
+            (struct client_call_options){.timeout_ms = STANDBY_CALL_MS,
+                                         .on_message = on_compaction_watch_response,
+                                         .on_done = on_compaction_watch_done,
+                                         .arg = s});
+    } else if (env_mono_ms(s->env) >= p->compaction_ms) {
+        const Etcdserverpb__RangeRequest range = standby_source_range(oldest_rev(s));
+        p->compaction_ms = env_mono_ms(s->env) + COMPACTION_INTERVAL_MS;
+        p->checked_rev = range.revision;
+        standby_source_request(s, &p->compaction_check, SOURCE_RANGE, &range.base);
     }
 }
 
-void poll_end(struct standby *s)
+void standby_poll_tick(struct standby *s)
+{
+    struct poll *p = &s->poll;
+    if (!p->own.is_busy &&
+        (p->read_ms == 0 || env_mono_ms(s->env) - p->read_ms >= READ_INTERVAL_MS)) {
+        read_start(s, &p->own, NULL, NULL);
+    }
+    if (p->compaction_call == NULL && p->compaction_check.call == NULL) {
+        compaction_tick(s);
+    }
+}
+
+void standby_poll_end(struct standby *s)
 {
     struct client_call *calls[] = {s->poll.own.call, s->poll.for_backup.call,
                                    s->poll.for_clients.call, s->poll.compaction_call};
@@ -224,5 +211,6 @@ void poll_end(struct standby *s)
             client_call_cancel(calls[i]);
         }
     }
-    poll_applied(s);
+    standby_source_request_end(&s->poll.compaction_check);
+    standby_poll_applied(s);
 }

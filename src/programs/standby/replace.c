@@ -1,52 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Decides when to replace the standby's member (switch.h), for a reseed or a promotion.
+ * The state machine that replaces the standby's member (switch.h), for a reseed or a promotion.
  *
- *     reseed    PRUNING -> CHECKING -> DOWNLOADING -> CONFIRMING -> BUILDING -> COMMITTING
- *     planned   QUIET -> VERIFYING -> VIEWING -> BUILDING -> CONFIRMING -> COMMITTING
- *     forced    DRAINING -> VIEWING -> BUILDING -> COMMITTING
- *
- * RESTARTING follows a commit. After a failure, CLEARING removes what was built.
- *
- * A planned promotion keeps following until it commits, and fails as soon as the source has another
- * revision. A snapshot names no cluster, so a reseed reads from the source before and after it.
+ * Each kind passes through its stages of the table below, in order. A failure leads to CLEARING, and
+ * from there to IDLE. A planned promotion keeps following until it commits, and fails as soon as the
+ * source has another write. The expiry of a lease is not a write.
  */
 #include <inttypes.h>
-#include <stdarg.h>
-#include <stdio.h>
 
 #include "backup/repository/timeline.h"
-#include "base/backoff.h"
+#include "base/error_text.h"
 #include "base/log.h"
+#include "core/db_access.h"
 #include "standby/internal.h"
 
-enum {
-    TOKEN_BYTES = 16,
-    QUIET_MS = 5000,
-    SOURCE_WAIT_MS = 15000, /* for a read on the source, or for the next revision */
-    RESEED_PAUSE_MS = 5000,
-    RESEED_PAUSE_MAX_MS = 600000,
-};
-
-static void stage_set(struct standby *s, enum replace_stage stage)
-{
-    s->replace.stage = stage;
-    s->replace.stage_ms = env_mono_ms(s->env);
-    standby_wake(s);
-}
-
-static void job_start(struct standby *s, enum replace_stage stage,
-                      int (*run)(struct standby *s, struct buf *error))
-{
-    stage_set(s, stage);
-    standby_job_run(s, &s->replace.job, run);
-}
-
-bool replace_is_promoting(const struct standby *s)
-{
-    return s->replace.wants_force ||
-           (s->replace.stage != REPLACE_IDLE && s->replace.kind != REPLACE_RESEED);
-}
+enum { TOKEN_BYTES = 16, QUIET_MS = 5000, STALL_MS = 15000, RESEED_RETRY_MS = 10000 };
+enum { RESEED = 1 << REPLACE_RESEED, PLANNED = 1 << REPLACE_PLANNED, FORCED = 1 << REPLACE_FORCED };
 
 /* A running member ignores --initial-cluster, so that may be out of date. */
 static void cluster_format(const struct driver_config *dc, struct buf *out)
@@ -61,7 +30,7 @@ static void cluster_format(const struct driver_config *dc, struct buf *out)
 }
 
 /* The random token gives the member a cluster ID that no other cluster has. */
-void replace_prepare(struct standby *s, int64_t old_rev)
+void standby_replace_prepare(struct standby *s, int64_t old_rev)
 {
     struct replace *r = &s->replace;
     const struct driver_config *dc = &s->member->driver;
@@ -76,7 +45,9 @@ void replace_prepare(struct standby *s, int64_t old_rev)
         .conf = restore_conf_make(s->env->disk, append_errno, dc->pin, dc->name),
         .state = {.cluster_id = s->state.cluster_id,
                   .source = s->state.source,
-                  .highest_rev = s->state.highest_rev},
+                  .highest_rev = s->state.highest_rev,
+                  .snapshot_s = s->state.snapshot_s},
+        .quota_flag_bytes = dc->quota_bytes,
         .old_rev = old_rev};
     cluster_format(dc, &r->cluster);
     r->to.conf.initial_cluster = buf_cstr(&r->cluster);
@@ -88,26 +59,133 @@ void replace_prepare(struct standby *s, int64_t old_rev)
     }
 }
 
-/* ---- jobs ---- */
+static char *failure_of(struct replace *r, enum replace_kind kind)
+{
+    return kind == REPLACE_RESEED ? r->failure : r->promotion_failure;
+}
+
+/* Records a failure, unless `cause` is empty. */
+static void fail(struct standby *s, const char *what, const char *cause)
+{
+    struct replace *r = &s->replace;
+    if (cause[0] != '\0' && !r->has_failed) {
+        r->has_failed = true;
+        standby_reason(failure_of(r, r->kind), "%s%s", what, cause);
+        log_error(r->kind == REPLACE_RESEED ? "cannot reseed the standby; it keeps its data"
+                                            : "cannot promote the standby",
+                  LOG_STR("reason", failure_of(r, r->kind)));
+    }
+}
+
+/* ---- the stages ---- */
 
 static int prune_run(struct standby *s, struct buf *error)
 {
-    (void)error;
-    standby_switch_prune(s->env->disk, s->data_dir, s->replace.prune_ms);
-    return 0;
+    return standby_switch_make_room(s->env->disk, s->data_dir, error);
+}
+
+/* A proposal that has timed out may still be applied, so the log must be applied too. */
+static bool is_drained(struct standby *s)
+{
+    struct core_log_positions log = core_log_positions(driver_core(s->driver));
+    if (env_mono_ms(s->env) - s->replace.stage_ms >= STALL_MS) {
+        fail(s, "", "the standby cannot store its last revisions. Run `cairnctl doctor`");
+    }
+    return s->follow.entry_count == 0 && s->users.stage <= USERS_CHECKING &&
+           log.applied == log.last;
+}
+
+static void download_enter(struct standby *s)
+{
+    standby_download_start(s, NULL, true);
+}
+
+static bool is_downloaded(struct standby *s)
+{
+    fail(s, "", s->download.failure);
+    return s->download.stage == DOWNLOAD_IDLE;
+}
+
+/* Only its keys show that a lease has not expired or been revoked since the last comparison. */
+static void revoke_enter(struct standby *s)
+{
+    standby_leases_drop_unused(s, &s->replace.request);
+}
+
+static void read_enter(struct standby *s)
+{
+    s->poll.read_ms = 0;
+}
+
+static bool is_current(struct standby *s)
+{
+    return s->poll.current_ms >
+           s->replace.stage_ms + (s->replace.stage == REPLACE_QUIET ? QUIET_MS : 0);
+}
+
+static bool is_verified(struct standby *s)
+{
+    const struct verify *v = &s->verify;
+    if (v->stage == VERIFY_IDLE && !(v->has_copied && v->is_equal)) {
+        fail(s, "the standby differs from its source: ", s->state.difference);
+        fail(s, "cannot verify the standby: ", v->failure);
+        ensure(s->replace.has_failed);
+    }
+    return v->stage == VERIFY_IDLE;
+}
+
+static void view_enter(struct standby *s)
+{
+    s->replace.copies = s->copies;
+    standby_replace_prepare(s, standby_rev(s));
+    core_request_init(&s->replace.request.as.req, CORE_VIEW);
+    standby_submit(s, &s->replace.request);
+}
+
+static void build_enter(struct standby *s)
+{
+    struct replace *r = &s->replace;
+    if (r->kind == REPLACE_RESEED) {
+        standby_replace_prepare(s, standby_rev(s));
+        r->to.conf.file = s->download.snapshot.path;
+        r->to.backlog = s->download.backlog.path;
+        r->to.min_rev = r->min_rev;
+        return;
+    }
+    r->to.tx = backend_view_tx(r->request.as.view.view);
+    r->total_bytes = bolt_tx_size_bytes(r->to.tx);
+    r->to.state.last_rev = r->to.old_rev;
+    if (r->kind == REPLACE_FORCED) { /* S7 */
+        r->to.state.start_rev = backup_bump_revision(
+            s->state.highest_rev > r->to.old_rev ? s->state.highest_rev : r->to.old_rev);
+    }
 }
 
 static int build_run(struct standby *s, struct buf *error)
 {
-    struct replace *r = &s->replace;
-    if (r->kind == REPLACE_FORCED && r->cause[0] != '\0' && s->download.path != NULL) {
-        (void)env_remove_large(s->env->disk, s->download.path); /* of an abandoned reseed */
-    }
-    int err = standby_switch_build(&r->to, error);
-    if (r->to.tx != NULL) {
-        backend_view_release(r->view.as.view.view);
+    int err = standby_switch_build(&s->replace.to, error);
+    if (s->replace.to.tx != NULL) {
+        backend_view_release(s->replace.request.as.view.view);
     }
     return err;
+}
+
+/* Grants of leases and changes of users create no revision, so they are compared once more. */
+static void compare_enter(struct standby *s)
+{
+    s->users.copy.due_ms = s->leases.copy.due_ms = 0;
+}
+
+static bool is_compared(struct standby *s)
+{
+    const struct copy *users = &s->users.copy, *leases = &s->leases.copy;
+    fail(s, "cannot confirm the source's users: ", users->problem);
+    fail(s, "cannot confirm the source's leases: ", leases->problem);
+    if (s->copies != s->replace.copies) {
+        fail(s, "the source still takes writes: ",
+             "its leases or users changed. Stop its clients, and try again");
+    }
+    return u64_min(users->matched_ms, leases->matched_ms) >= s->replace.stage_ms;
 }
 
 static int commit_run(struct standby *s, struct buf *error)
@@ -115,284 +193,165 @@ static int commit_run(struct standby *s, struct buf *error)
     return standby_switch_commit(&s->replace.to, error);
 }
 
+static void restart_enter(struct standby *s)
+{
+    log_info(s->replace.kind == REPLACE_RESEED ? "restarting with the reseeded data"
+                                               : "restarting as a promoted member",
+             LOG_I64("previous-revision", s->replace.to.old_rev));
+    s->on_restart(s->restart_arg);
+}
+
 static int clear_run(struct standby *s, struct buf *error)
 {
     const struct restore_staging staging = {s->env->disk, NULL, s->data_dir, "", true, NULL};
-    if (s->replace.kind == REPLACE_RESEED && s->download.path != NULL) {
-        (void)env_remove_large(s->env->disk, s->download.path);
+    if (s->replace.kind == REPLACE_RESEED) {
+        standby_download_remove(s);
     }
     return restore_staging_clear(&staging, error);
 }
 
-/* ---- failures ---- */
+static void idle_enter(struct standby *s)
+{
+    if (s->replace.cause[0] == '\0' && standby_follow_is_off(s)) {
+        standby_follow_resume(s);
+    }
+}
 
-PRINTF_LIKE(2, 3) static void fail(struct standby *s, const char *format, ...)
+/* A stage ends when its job and its request have ended, and is_done agrees. Only a stage with
+ * is_done can be interrupted. */
+static const struct stage {
+    unsigned kinds;
+    const char *text;
+    void (*enter)(struct standby *s);
+    int (*job)(struct standby *s, struct buf *error);
+    bool (*is_done)(struct standby *s);
+} stages[] = {
+    [REPLACE_IDLE] = {0, "starting", idle_enter, NULL, NULL},
+    [REPLACE_PRUNING] = {PLANNED | FORCED, "checking the free space", NULL, prune_run, NULL},
+    [REPLACE_DRAINING] = {RESEED | FORCED, "storing the last revisions", standby_follow_suspend,
+                          NULL, is_drained},
+    [REPLACE_DOWNLOADING] = {RESEED, "downloading the source's snapshot", download_enter, NULL,
+                             is_downloaded},
+    [REPLACE_REVOKING] = {FORCED, "removing leases without keys", revoke_enter, NULL, NULL},
+    [REPLACE_CATCHING_UP] = {PLANNED, "waiting for the last revision", read_enter, NULL,
+                             is_current},
+    [REPLACE_QUIET] = {PLANNED, "waiting for 5 s without a write on the source", NULL, NULL,
+                       is_current},
+    [REPLACE_VERIFYING] = {PLANNED, "comparing the standby with the source", standby_verify_start,
+                           NULL, is_verified},
+    [REPLACE_VIEWING] = {PLANNED | FORCED, "storing the last revisions", view_enter, NULL, NULL},
+    [REPLACE_BUILDING] = {RESEED | PLANNED | FORCED, "building the new data directory", build_enter,
+                          build_run, NULL},
+    [REPLACE_COMPARING] = {PLANNED, "checking the source again", compare_enter, NULL, is_compared},
+    [REPLACE_CONFIRMING] = {PLANNED, "checking the source again", read_enter, NULL, is_current},
+    [REPLACE_COMMITTING] = {RESEED | PLANNED | FORCED, "restarting", standby_follow_suspend,
+                            commit_run, NULL},
+    [REPLACE_RESTARTING] = {RESEED | PLANNED | FORCED, "restarting", restart_enter, NULL, NULL},
+    [REPLACE_CLEARING] = {0, "cleaning up", NULL, clear_run, NULL},
+};
+
+/* ---- transitions ---- */
+
+static enum replace_stage stage_next(const struct replace *r)
+{
+    /* If the plan may have survived, only the next start can tell what the member is (S6). */
+    if (r->stage == REPLACE_CLEARING) {
+        return r->may_be_committed && r->job.err != 0 ? REPLACE_RESTARTING : REPLACE_IDLE;
+    }
+    unsigned next = r->stage;
+    do {
+        ensure(++next <= REPLACE_RESTARTING);
+    } while ((stages[next].kinds & (1u << r->kind)) == 0);
+    return r->has_failed ? REPLACE_CLEARING : (enum replace_stage)next;
+}
+
+/* The only function that changes the stage. */
+static void advance(struct standby *s)
 {
     struct replace *r = &s->replace;
-    bool is_reseed = r->kind == REPLACE_RESEED;
-    char *failure = is_reseed ? r->failure : r->promotion_failure;
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(failure, STANDBY_REASON_BYTES, format, args);
-    va_end(args);
-    log_error(is_reseed ? "cannot reseed the standby; it keeps its data and tries again"
-                        : "cannot promote the standby",
-              LOG_STR("reason", failure));
+    enum replace_stage next = stage_next(r);
+    ensure(!r->job.is_busy && !r->request.is_busy);
+    ensure(next != REPLACE_RESTARTING || standby_follow_is_off(s));
+    ensure(next != REPLACE_COMMITTING || (r->stage >= REPLACE_BUILDING && !r->has_failed));
     r->may_be_committed = r->stage == REPLACE_COMMITTING;
-    r->reseed_ms =
-        env_mono_ms(s->env) + backoff_ms(++r->reseeds, RESEED_PAUSE_MS, RESEED_PAUSE_MAX_MS);
-    job_start(s, REPLACE_CLEARING, clear_run);
+    r->job.err = r->request.as.req.err = 0;
+    r->stage = next;
+    r->stage_ms = r->progress_ms = env_mono_ms(s->env);
+    standby_wake(s);
+    if (stages[next].enter != NULL) {
+        stages[next].enter(s);
+    }
+    if (stages[next].job != NULL) {
+        standby_job_run(s, &r->job, stages[next].job);
+    }
 }
 
-/* If the plan may have survived, only the next start can tell what the member is (S6). */
-static void on_cleared(struct standby *s)
+bool standby_replace_is_promoting(const struct standby *s)
+{
+    return s->replace.wants_force ||
+           (s->replace.stage != REPLACE_IDLE && s->replace.kind != REPLACE_RESEED);
+}
+
+void standby_replace_start(struct standby *s, enum replace_kind kind)
 {
     struct replace *r = &s->replace;
-    if (r->job.err != 0 && r->may_be_committed) {
-        stage_set(s, REPLACE_RESTARTING);
-        s->on_restart(s->restart_arg);
-        return;
-    }
-    stage_set(s, REPLACE_IDLE);
-    if (r->cause[0] == '\0' && follow_is_off(s)) {
-        follow_resume(s);
+    bool has_newer_data =
+        r->kind == REPLACE_RESEED && r->stage >= REPLACE_BUILDING && !r->has_failed;
+    if (kind == REPLACE_RESEED && s->client == NULL) {
+        standby_reason(r->failure, "it was started without --standby-of");
+    } else if (r->stage == REPLACE_IDLE) {
+        log_info(kind == REPLACE_RESEED ? "reseeding the standby" : "promoting the standby",
+                 LOG_BOOL("force", kind == REPLACE_FORCED));
+        r->kind = kind;
+        r->has_failed = r->wants_force = false;
+        r->min_rev = s->state.stopped[0] != '\0' ? 0 : standby_rev(s);
+        failure_of(r, kind)[0] = '\0';
+        advance(s);
+    } else if (kind == REPLACE_FORCED && r->kind != kind && !has_newer_data) {
+        r->wants_force = true;
+    } else if ((kind == REPLACE_RESEED) != (r->kind == REPLACE_RESEED)) {
+        standby_reason(failure_of(r, kind),
+                       "a reseed and a promotion cannot run together. Try again later");
     }
 }
 
-/* Returns true once the source has responded to a read that began after `ms`. */
-static bool has_source_responded(struct standby *s, uint64_t ms)
+/* Fails a planned promotion unless the standby can still have every write of the source. */
+static void source_assess(struct standby *s)
 {
-    if (s->follow.stage != FOLLOW_ENDED && poll_has_read_after(s, ms)) {
+    struct replace *r = &s->replace;
+    const char *problem = standby_status_problem(s);
+    uint64_t now = env_mono_ms(s->env),
+             writes = core_op_counts(driver_core(s->driver))->copied_writes;
+    r->progress_ms = problem == NULL || r->progress_rev != standby_rev(s) ? now : r->progress_ms;
+    r->progress_rev = standby_rev(s);
+    r->writes = r->stage == REPLACE_CATCHING_UP ? writes : r->writes;
+    if (problem != NULL && (standby_follow_is_off(s) || now - r->progress_ms >= STALL_MS)) {
+        fail(s, "the standby does not follow its source: ", problem);
+    } else if (writes != r->writes) {
+        fail(s, "the source still takes writes: ",
+             "its keys changed. Stop its clients, and try again");
+    }
+}
+
+static bool stage_has_ended(struct standby *s)
+{
+    struct replace *r = &s->replace;
+    if (r->job.err != 0) {
+        fail(s, "", error_cstr(&r->job.error, r->job.err));
+    } else if (r->request.as.req.err != 0) {
+        fail(s, "cannot use the standby's database: ", err_text(r->request.as.req.err));
+    }
+    if (stages[r->stage].is_done == NULL) {
         return true;
     }
-    if (s->follow.stage == FOLLOW_ENDED || env_mono_ms(s->env) - ms >= SOURCE_WAIT_MS) {
-        fail(s, "%s",
-             s->follow.stage == FOLLOW_ENDED ? status_problem(s)
-             : s->poll.failure[0] != '\0'    ? s->poll.failure
-                                             : "the source does not respond");
+    if (r->wants_force) {
+        fail(s, "", "a forced promotion has taken over");
+        standby_download_cancel(s);
+    } else if (r->kind == REPLACE_PLANNED) {
+        source_assess(s);
     }
-    return false;
+    return stages[r->stage].is_done(s) || (r->has_failed && r->stage != REPLACE_DOWNLOADING);
 }
-
-/* ---- a reseed ---- */
-
-void replace_reseed(struct standby *s, const char *format, ...)
-{
-    va_list args;
-    va_start(args, format);
-    (void)vsnprintf(s->replace.cause, sizeof(s->replace.cause), format, args);
-    va_end(args);
-    follow_suspend(s);
-    standby_save(s); /* a forced promotion needs the source's highest revision */
-    s->log_ms = 0;
-}
-
-static void reseed_start_if_due(struct standby *s)
-{
-    struct replace *r = &s->replace;
-    bool is_idle =
-        s->users.stage == USERS_IDLE && !s->download.is_active && s->follow.entry_count == 0;
-    if (r->cause[0] != '\0' && s->follow.stage != FOLLOW_ENDED && is_idle &&
-        env_mono_ms(s->env) >= r->reseed_ms) {
-        r->kind = REPLACE_RESEED;
-        r->prune_ms = standby_wall_ms(s);
-        job_start(s, RESEED_PRUNING, prune_run);
-    }
-}
-
-static void reseed_continue(struct standby *s)
-{
-    struct replace *r = &s->replace;
-    if (r->stage == RESEED_PRUNING) {
-        stage_set(s, RESEED_CHECKING);
-    } else if (r->stage == RESEED_CHECKING && has_source_responded(s, r->stage_ms)) {
-        log_info("reseeding the standby", LOG_STR("reason", r->cause));
-        stage_set(s, RESEED_DOWNLOADING);
-        download_start_copy(s);
-    } else if (r->stage == RESEED_DOWNLOADING && !s->download.is_active && s->download.err != 0) {
-        fail(s, "%s", s->download.failure);
-    } else if (r->stage == RESEED_DOWNLOADING && !s->download.is_active) {
-        stage_set(s, RESEED_CONFIRMING);
-    } else if (r->stage == RESEED_CONFIRMING && has_source_responded(s, r->stage_ms)) {
-        replace_prepare(s, standby_rev(s));
-        r->to.conf.file = s->download.path;
-        job_start(s, REPLACE_BUILDING, build_run);
-    }
-}
-
-/* ---- a promotion ---- */
-
-static void promotion_start(struct standby *s, bool is_forced)
-{
-    struct replace *r = &s->replace;
-    r->wants_force = false;
-    log_info("promoting the standby", LOG_BOOL("force", is_forced));
-    r->kind = is_forced ? REPLACE_FORCED : REPLACE_PLANNED;
-    r->promotion_failure[0] = '\0';
-    r->quiet_rev = 0;
-    r->progress_ms = env_mono_ms(s->env);
-    stage_set(s, is_forced ? PROMOTE_DRAINING : PROMOTE_QUIET);
-    if (is_forced) {
-        follow_suspend(s);
-        download_cancel(s);
-    }
-}
-
-void replace_promote(struct standby *s, bool is_forced)
-{
-    struct replace *r = &s->replace;
-    bool is_reseed_built =
-        r->kind == REPLACE_RESEED && r->stage >= REPLACE_BUILDING && r->stage != REPLACE_CLEARING;
-    if (r->stage == REPLACE_IDLE) {
-        promotion_start(s, is_forced);
-    } else if (is_forced && r->kind != REPLACE_FORCED && !is_reseed_built) {
-        r->wants_force = true;
-        standby_wake(s);
-    } else if (r->kind == REPLACE_RESEED) {
-        standby_reason(r->promotion_failure, "the standby is being reseeded. Try again afterward");
-    }
-}
-
-/* Fails a planned promotion unless the standby can still have everything that the source has. */
-static bool is_source_quiet(struct standby *s)
-{
-    const struct replace *r = &s->replace;
-    int64_t newest = s->poll.source_rev > standby_rev(s) ? s->poll.source_rev : standby_rev(s);
-    if (follow_is_off(s)) {
-        fail(s, "the standby does not follow its source: %s", status_problem(s));
-    } else if (newest != r->quiet_rev) {
-        fail(s,
-             "the source still takes writes: its revision rose from %" PRId64 " to %" PRId64
-             ". Stop its clients, wait until their leases have expired, and try again",
-             r->quiet_rev, newest);
-    }
-    return r->stage != REPLACE_CLEARING;
-}
-
-static void quiet_continue(struct standby *s)
-{
-    struct replace *r = &s->replace;
-    uint64_t now = env_mono_ms(s->env);
-    if (r->quiet_rev == 0 && has_source_responded(s, r->stage_ms)) {
-        r->quiet_rev = s->poll.source_rev;
-        r->quiet_ms = now;
-    }
-    if (r->quiet_rev == 0 || !is_source_quiet(s)) {
-        return;
-    }
-    const char *problem = status_problem(s);
-    if (problem == NULL || r->progress_rev != standby_rev(s)) {
-        r->progress_rev = standby_rev(s);
-        r->progress_ms = now;
-    }
-    if (s->poll.current_ms >= r->quiet_ms + QUIET_MS && s->verify.stage == VERIFY_IDLE) {
-        stage_set(s, PROMOTE_VERIFYING);
-        verify_start(s);
-    } else if (now - r->progress_ms >= SOURCE_WAIT_MS) {
-        fail(s, "the standby does not follow its source: %s", problem);
-    }
-}
-
-static void view_start(struct standby *s)
-{
-    struct replace *r = &s->replace;
-    replace_prepare(s, standby_rev(s));
-    r->to.state.last_rev = r->to.old_rev;
-    r->copies = s->copies;
-    if (r->kind == REPLACE_FORCED) { /* S7 */
-        r->to.state.start_rev = backup_bump_revision(
-            s->state.highest_rev > r->to.old_rev ? s->state.highest_rev : r->to.old_rev);
-    }
-    stage_set(s, PROMOTE_VIEWING);
-    core_request_init(&r->view.as.req, CORE_VIEW);
-    standby_submit(s, &r->view);
-}
-
-static void on_verified(struct standby *s)
-{
-    if (s->verify.failure[0] != '\0') {
-        fail(s, "cannot verify the standby: %s", s->verify.failure);
-    } else if (s->state.difference[0] != '\0') {
-        fail(s, "the standby differs from its source: %s", s->state.difference);
-    } else {
-        view_start(s);
-    }
-}
-
-static void on_view(struct standby *s)
-{
-    struct replace *r = &s->replace;
-    if (r->view.as.req.err != 0) {
-        fail(s, "cannot read the standby's database: %s", err_text(r->view.as.req.err));
-        return;
-    }
-    r->to.tx = backend_view_tx(r->view.as.view.view);
-    r->total_bytes = bolt_tx_size_bytes(r->to.tx);
-    job_start(s, REPLACE_BUILDING, build_run);
-}
-
-/* A proposal that has timed out may still be applied, so the log must be applied too. */
-static bool is_drained(struct standby *s)
-{
-    struct core_log_positions log = core_log_positions(driver_core(s->driver));
-    return s->follow.entry_count == 0 && !s->download.is_active && log.applied == log.last;
-}
-
-static void commit_start(struct standby *s)
-{
-    follow_suspend(s);
-    job_start(s, REPLACE_COMMITTING, commit_run);
-}
-
-static bool is_compared(const struct copy *c, bool is_idle, uint64_t since_ms)
-{
-    return is_idle && c->start_ms >= since_ms;
-}
-
-/* Grants of leases and changes of users create no revision, so they are compared once more too. */
-static void confirm_continue(struct standby *s)
-{
-    struct replace *r = &s->replace;
-    const struct copy *users = &s->users.copy, *leases = &s->leases.copy;
-    if (!is_compared(users, s->users.stage == USERS_IDLE, r->stage_ms) ||
-        !is_compared(leases, s->leases.stage == LEASES_IDLE, r->stage_ms)) {
-        r->progress_ms = env_mono_ms(s->env); /* the last read on the source follows them */
-        if (r->progress_ms - r->stage_ms >= SOURCE_WAIT_MS &&
-            (!s->follow.is_verified || s->poll.failure[0] != '\0')) {
-            fail(s, "the connection to the source was lost");
-        }
-    } else if (users->problem[0] != '\0' || leases->problem[0] != '\0') {
-        fail(s, "cannot confirm the source's users and leases: %s",
-             users->problem[0] != '\0' ? users->problem : leases->problem);
-    } else if (s->copies != r->copies) {
-        fail(s, "the source still takes writes: its leases or users changed. Stop its clients, and "
-                "try again");
-    } else if (has_source_responded(s, r->progress_ms)) {
-        commit_start(s);
-    }
-}
-
-static void promotion_continue(struct standby *s)
-{
-    struct replace *r = &s->replace;
-    if (r->stage == PROMOTE_QUIET) {
-        quiet_continue(s);
-    } else if (r->stage == PROMOTE_VERIFYING && is_source_quiet(s) &&
-               s->verify.stage == VERIFY_IDLE) {
-        on_verified(s);
-    } else if (r->stage == PROMOTE_DRAINING && is_drained(s)) {
-        view_start(s);
-    } else if (r->stage == PROMOTE_DRAINING &&
-               env_mono_ms(s->env) - r->stage_ms >= SOURCE_WAIT_MS) {
-        fail(s, "the standby cannot store its last revisions. Run `cairnctl doctor`");
-    } else if (r->stage == PROMOTE_VIEWING && !r->view.is_busy) {
-        on_view(s);
-    } else if (r->stage == PROMOTE_CONFIRMING && is_source_quiet(s)) {
-        confirm_continue(s);
-    }
-}
-
-/* ---- both ---- */
 
 /* The repository may be unreachable when the next member needs its parent timeline. */
 static void timeline_record(struct standby *s)
@@ -404,60 +363,29 @@ static void timeline_record(struct standby *s)
     }
 }
 
-void replace_tick(struct standby *s)
+void standby_replace_tick(struct standby *s)
 {
     struct replace *r = &s->replace;
     timeline_record(s);
-    if (r->job.is_busy || r->stage == REPLACE_RESTARTING) {
-        return;
-    }
-    if (r->wants_force && (r->stage <= PROMOTE_VERIFYING || r->stage == PROMOTE_CONFIRMING)) {
-        promotion_start(s, true); /* it takes over from whatever waits for the source */
-    } else if (r->stage == REPLACE_IDLE) {
-        reseed_start_if_due(s);
-    } else if (r->stage == REPLACE_CLEARING) {
-        on_cleared(s);
-    } else if ((r->stage == REPLACE_BUILDING || r->stage == REPLACE_COMMITTING) &&
-               r->job.err != 0) {
-        fail(s, "%s", buf_cstr(&r->job.error));
-    } else if (r->stage == REPLACE_BUILDING && r->kind == REPLACE_PLANNED) {
-        stage_set(s, PROMOTE_CONFIRMING);
-        s->users.copy.due_ms = s->leases.copy.due_ms = 0;
-    } else if (r->stage == REPLACE_BUILDING) {
-        commit_start(s);
-    } else if (r->stage == REPLACE_COMMITTING) {
-        log_info(r->kind == REPLACE_RESEED ? "restarting with the reseeded data"
-                                           : "restarting as a promoted member",
-                 LOG_I64("previous-revision", r->to.old_rev));
-        stage_set(s, REPLACE_RESTARTING);
-        s->on_restart(s->restart_arg);
-    } else {
-        (r->kind == REPLACE_RESEED ? reseed_continue : promotion_continue)(s);
+    if (r->stage != REPLACE_IDLE) {
+        if (r->stage != REPLACE_RESTARTING && !r->job.is_busy && !r->request.is_busy &&
+            stage_has_ended(s)) {
+            advance(s);
+        }
+    } else if (r->wants_force) {
+        standby_replace_start(s, REPLACE_FORCED);
+    } else if (r->cause[0] != '\0' && s->follow.stage != FOLLOW_ENDED &&
+               standby_download_is_allowed(s) &&
+               s->poll.source_ms > r->stage_ms + (r->has_failed ? RESEED_RETRY_MS : 0)) {
+        standby_replace_start(s, REPLACE_RESEED);
     }
 }
 
-void replace_describe(const struct standby *s, struct buf *out)
+void standby_replace_describe(const struct standby *s, struct buf *out)
 {
-    static const char *const texts[] = {
-        [REPLACE_IDLE] = "starting",
-        [RESEED_PRUNING] = "removing old directories",
-        [RESEED_CHECKING] = "checking the source",
-        [RESEED_DOWNLOADING] = "downloading the source's snapshot",
-        [RESEED_CONFIRMING] = "checking the source",
-        [PROMOTE_QUIET] =
-            "waiting for the last revision, and for 5 s without a write on the source",
-        [PROMOTE_VERIFYING] = "comparing the standby with the source",
-        [PROMOTE_DRAINING] = "storing the last revisions",
-        [PROMOTE_VIEWING] = "storing the last revisions",
-        [REPLACE_BUILDING] = "building the new data directory",
-        [PROMOTE_CONFIRMING] = "checking the source's revision again",
-        [REPLACE_COMMITTING] = "restarting",
-        [REPLACE_CLEARING] = "cleaning up",
-        [REPLACE_RESTARTING] = "restarting",
-    };
     const struct replace *r = &s->replace;
-    buf_append_cstr(out, texts[r->stage]);
-    if (r->stage == RESEED_DOWNLOADING) {
+    buf_append_cstr(out, stages[r->stage].text);
+    if (r->stage == REPLACE_DOWNLOADING) {
         buf_printf(out, ", %" PRIu64 " of %" PRIu64 " MiB", s->download.bytes >> 20,
                    s->download.total_bytes >> 20);
     } else if (r->stage == REPLACE_BUILDING && r->kind != REPLACE_RESEED) {

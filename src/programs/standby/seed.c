@@ -7,12 +7,10 @@
  */
 #include <inttypes.h>
 
-#include "base/limits.h"
 #include "base/log.h"
 #include "standby/internal.h"
 
 enum { PAUSE_MS = 5, PROGRESS_MS = 1000, PROGRESS_LOG_MS = 10000 };
-enum { STATUS_VERSION = 2, STATUS_DB_SIZE = 3, STATUS_DB_SIZE_IN_USE = 9 };
 
 /* Earlier releases can drop a delete event at a compaction revision (etcd issue 18089). */
 static const struct semver VERSION_MIN = {3, 5, 16};
@@ -20,8 +18,7 @@ static const struct semver VERSION_MIN = {3, 5, 16};
 struct seed {
     struct standby *standby;
     const struct standby_options *options;
-    struct client_runner runner;
-    struct client_error failure; /* of the last call */
+    struct source_call call;
     uint64_t status_ms, logged_ms;
     struct buf *error;
 };
@@ -36,14 +33,24 @@ static const char *advice_for(int err)
                        "--standby-cacert, --standby-cert and --standby-key";
 }
 
-/* Explains the failure of a call, which tried to do `what`. */
-static int call_failed(struct seed *d, int err, const char *what)
+/* Explains `err`, unless it is 0, of the attempt to do `what`. */
+static int explain(struct seed *d, int err, const char *what, const char *cause)
 {
-    const char *connection = client_last_failure(d->standby->client);
-    bool is_unreachable = d->failure.is_deadline && connection[0] != '\0';
-    buf_printf(d->error, "cannot %s: %s. %s", what,
-               is_unreachable ? connection : buf_cstr(&d->failure.text), advice_for(err));
+    bool has_advice = err == ERR_NET || err == ERR_TIMED_OUT || err_is_rpc(err);
+    if (err != 0) {
+        buf_printf(d->error, "cannot %s: %s%s%s", what, cause, has_advice ? ". " : "",
+                   has_advice ? advice_for(err) : "");
+    }
     return err;
+}
+
+static int call(struct seed *d, enum source_method method, const ProtobufCMessage *request,
+                const char *what)
+{
+    for (standby_source_request(d->standby, &d->call, method, request); d->call.call != NULL;) {
+        d->options->wait.pause(d->options->wait.arg, PAUSE_MS);
+    }
+    return explain(d, d->call.err, what, d->call.failure);
 }
 
 /* ---- checks ---- */
@@ -73,81 +80,36 @@ static int version_check(struct seed *d, struct slice text)
     return ERR_UNSUPPORTED;
 }
 
-/* Free pages do not count against the quota. */
-static int quota_check(struct seed *d, uint64_t used_bytes)
+static int login(struct seed *d)
 {
-    int64_t flag = d->standby->member->driver.quota_bytes;
-    uint64_t quota = flag == 0 ? LIMIT_QUOTA_BYTES_DEFAULT : (uint64_t)flag;
-    if (flag < 0 || used_bytes < quota - quota / LIMIT_QUOTA_RESERVE_DIVISOR) {
-        return 0;
-    }
-    buf_printf(d->error,
-               "the source's database holds %" PRIu64 " bytes, too much for the quota of %" PRIu64
-               " bytes. Set --quota-backend-bytes to the source's quota, or to %" PRIu64,
-               used_bytes, quota, 2 * used_bytes);
-    return ERR_LIMIT;
+    const struct standby_options *o = d->options;
+    struct client_runner runner = {o->wait.run, o->wait.stop, o->wait.arg};
+    struct client_error failure;
+    client_error_init(&failure);
+    int err =
+        client_login(d->standby->client, &runner, o->user, o->password, STANDBY_CALL_MS, &failure);
+    const char *connection = client_last_failure(d->standby->client);
+    bool is_unreachable = failure.is_deadline && connection[0] != '\0';
+    err = explain(d, err, "log in to the source",
+                  is_unreachable ? connection : buf_cstr(&failure.text));
+    client_error_deinit(&failure);
+    return err;
 }
 
-static int status_check(struct seed *d, struct slice response)
-{
-    struct standby_state *state = &d->standby->state;
-    uint64_t cluster_id = source_header(response).cluster_id, used_bytes = 0;
-    struct slice version = SLICE_LIT("?");
-    struct wire_scan s;
-    for (wire_scan_init(&s, response); wire_scan_next(&s);) {
-        if (s.field == STATUS_VERSION && s.type == WIRE_LEN) {
-            version = s.bytes;
-        } else if (s.field == STATUS_DB_SIZE || s.field == STATUS_DB_SIZE_IN_USE) {
-            used_bytes = s.number;
-        }
-    }
-    int err = version_check(d, version);
-    if (err == 0 &&
-        (cluster_id == 0 || (state->cluster_id != 0 && state->cluster_id != cluster_id))) {
-        buf_append_cstr(d->error, "the endpoints belong to different clusters. List the members of "
-                                  "one cluster");
-        err = ERR_INVALID;
-    }
-    state->cluster_id = cluster_id;
-    return err != 0 ? err : quota_check(d, used_bytes);
-}
-
-/* A source without a quorum, or a standby that does not follow, would serve a snapshot that cannot be followed. */
-static int read_check(struct seed *d)
-{
-    struct buf body = BUF_INIT, response = BUF_INIT;
-    wire_range_req_encode(&body,
-                          &(struct wire_range_req){.key = SLICE_LIT("/"), .count_only = true});
-    const struct client_request range = {.method = source_method_path(SOURCE_RANGE),
-                                         .body = buf_slice(&body),
-                                         .is_read = true,
-                                         .timeout_ms = STANDBY_CALL_MS};
-    int err = client_sync_call(d->standby->client, &d->runner, &range, &response, &d->failure);
-    buf_deinit(&body);
-    buf_deinit(&response);
-    return err == 0 ? 0 : call_failed(d, err, "make a linearizable read on the source");
-}
-
-/* The client uses its endpoints in turn, so this asks each one that is connected. */
+/* The client uses its endpoints in turn, so this asks each one that is connected. A source without
+ * a quorum, or a standby that does not follow, would serve a snapshot that cannot be followed. */
 static int source_inspect(struct seed *d)
 {
-    struct client *client = d->standby->client;
-    const struct standby_options *o = d->options;
-    const struct client_request status = {.method = source_method_path(SOURCE_STATUS),
-                                          .is_read = true,
-                                          .timeout_ms = STANDBY_CALL_MS};
-    struct buf response = BUF_INIT;
-    int err = o->user[0] == '\0' ? 0
-                                 : client_login(client, &d->runner, o->user, o->password,
-                                                STANDBY_CALL_MS, &d->failure);
-    err = err == 0 ? 0 : call_failed(d, err, "log in to the source");
-    for (size_t i = 0; err == 0 && i < 2 * o->endpoints->count; i++) {
-        err = client_sync_call(client, &d->runner, &status, &response, &d->failure);
-        err = err == 0 ? status_check(d, buf_slice(&response))
-                       : call_failed(d, err, "get the source's status");
+    const Etcdserverpb__RangeRequest range = standby_source_range(0);
+    int err = d->options->user[0] == '\0' ? 0 : login(d);
+    for (size_t i = 0; err == 0 && i < 2 * d->standby->endpoints.count; i++) {
+        err = call(d, SOURCE_STATUS, NULL, "get the source's status");
+        err = err != 0 ? err : version_check(d, slice_cstr(d->call.as.status.version));
+        d->standby->state.cluster_id =
+            standby_source_header(buf_slice(&d->call.response)).cluster_id;
     }
-    buf_deinit(&response);
-    return err != 0 ? err : read_check(d);
+    return err != 0 ? err
+                    : call(d, SOURCE_RANGE, &range.base, "make a linearizable read on the source");
 }
 
 /* ---- the snapshot ---- */
@@ -176,24 +138,19 @@ static int snapshot_download(struct seed *d, const char *path)
 {
     struct standby *s = d->standby;
     const struct download *download = &s->download;
-    for (download_start(s, path); download->is_active; download_tick(s)) {
+    for (standby_download_start(s, path, true); download->stage != DOWNLOAD_IDLE;
+         standby_download_tick(s)) {
         d->options->wait.pause(d->options->wait.arg, PAUSE_MS);
         progress_report(d);
     }
-    if (download->err == ERR_NET || download->err == ERR_TIMED_OUT || err_is_rpc(download->err)) {
-        buf_printf(d->error, "cannot download the source's snapshot: %s. %s", download->failure,
-                   advice_for(download->err));
-    } else {
-        buf_append_cstr(d->error, download->failure);
-    }
-    return download->err;
+    return explain(d, download->err, "download the source's snapshot", download->failure);
 }
 
 static int directory_create(struct seed *d)
 {
     struct standby_switch *to = &d->standby->replace.to;
     char *path;
-    replace_prepare(d->standby, 0);
+    standby_replace_prepare(d->standby, 0);
     int err = restore_staging_begin(&to->staging, &path, d->error);
     if (err != 0) {
         return err;
@@ -202,11 +159,14 @@ static int directory_create(struct seed *d)
     if (err == 0) {
         d->options->on_status(NULL, "building the standby from the source's snapshot");
         to->conf.file = path;
+        to->backlog = d->standby->download.backlog.path;
+        to->state.snapshot_s = d->standby->state.snapshot_s;
         err = standby_switch_build(to, d->error);
     }
     err = err != 0 ? err : restore_staging_install(&to->staging, d->error);
     if (err != 0) {
         struct buf ignored = BUF_INIT; /* the next start clears it too */
+        standby_download_remove(d->standby);
         (void)!restore_staging_clear(&to->staging, &ignored);
         buf_deinit(&ignored);
     }
@@ -216,18 +176,13 @@ static int directory_create(struct seed *d)
 
 int standby_seed(struct standby *s, const struct standby_options *o, struct buf *error)
 {
-    struct seed d = {.standby = s,
-                     .options = o,
-                     .runner = {o->wait.run, o->wait.stop, o->wait.arg},
-                     .logged_ms = env_mono_ms(s->env),
-                     .error = error};
-    client_error_init(&d.failure);
+    struct seed d = {.standby = s, .options = o, .logged_ms = env_mono_ms(s->env), .error = error};
     int err = source_inspect(&d);
     err = err != 0 ? err : directory_create(&d);
     if (err == 0) {
         log_info("seeded the standby", LOG_HEX("source-cluster-id", s->state.cluster_id),
                  LOG_U64("bytes", s->download.bytes));
     }
-    client_error_deinit(&d.failure);
+    standby_source_request_end(&d.call);
     return err;
 }

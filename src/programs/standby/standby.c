@@ -10,9 +10,6 @@
 #include "base/thread_role.h"
 #include "schema/compat_pin.h"
 #include "standby/internal.h"
-#include "tls/context.h"
-
-enum { RELOAD_MS = 10000 };
 
 int64_t standby_rev(const struct standby *s)
 {
@@ -43,11 +40,19 @@ int64_t standby_wall_ms(const struct standby *s)
     return s->env->clock->ops->wall_ns(s->env->clock) / 1000000;
 }
 
+void standby_vreason(char out[STANDBY_REASON_BYTES], const char *format, va_list args)
+{
+    (void)vsnprintf(out, STANDBY_REASON_BYTES, format, args);
+    for (char *c = out; *c != '\0'; c++) {
+        *c = (char)((unsigned char)*c < ' ' ? ' ' : *c);
+    }
+}
+
 void standby_reason(char out[STANDBY_REASON_BYTES], const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    (void)vsnprintf(out, STANDBY_REASON_BYTES, format, args);
+    standby_vreason(out, format, args);
     va_end(args);
 }
 
@@ -81,13 +86,8 @@ void standby_propose(struct standby *s, struct standby_request *r, const struct 
 
 /* ---- jobs ---- */
 
-void standby_job_start(struct standby *s, struct env_job *job)
-{
-    s->job_count++;
-    s->env->exec->ops->submit(s->env->exec, ENV_THREAD_WORKER, job);
-}
-
-void standby_job_end(struct standby *s)
+/* With the last job, it ends standby_drain, so `s` may be freed afterward. */
+static void job_end(struct standby *s)
 {
     ensure(s->job_count > 0);
     if (--s->job_count == 0 && s->on_drained != NULL) {
@@ -111,7 +111,7 @@ static void job_done(struct env_job *job)
     j->is_busy = false;
     save_continue(j->standby);
     standby_wake(j->standby);
-    standby_job_end(j->standby);
+    job_end(j->standby);
 }
 
 void standby_job_run(struct standby *s, struct standby_job *j,
@@ -123,7 +123,8 @@ void standby_job_run(struct standby *s, struct standby_job *j,
     j->standby = s;
     j->run = run;
     j->is_busy = true;
-    standby_job_start(s, &j->job);
+    s->job_count++;
+    s->env->exec->ops->submit(s->env->exec, ENV_THREAD_WORKER, &j->job);
 }
 
 static int save_run(struct standby *s, struct buf *error)
@@ -149,7 +150,7 @@ static void save_continue(struct standby *s)
 
 void standby_save(struct standby *s)
 {
-    s->is_dirty = true;
+    s->is_dirty = s->node != NULL; /* a seed writes the file with the new member */
     save_continue(s);
 }
 
@@ -160,31 +161,23 @@ void standby_give_up(struct standby *s, const char *format, ...)
         return;
     }
     va_start(args, format);
-    (void)vsnprintf(s->state.stopped, sizeof(s->state.stopped), format, args);
+    standby_vreason(s->state.stopped, format, args);
     va_end(args);
-    follow_end(s);
-    poll_end(s);
+    standby_follow_end(s);
+    standby_poll_end(s);
     s->log_ms = 0;
     standby_save(s);
 }
 
-static void reload_run(struct env_job *job)
+void standby_distrust(struct standby *s, int64_t trusted_rev, const char *reason)
 {
-    const struct standby *s = container_of(job, struct standby, reload);
-    struct buf error = BUF_INIT;
-    bool has_changed;
-    if (tls_context_reload(s->tls, false, &has_changed, &error) != 0) {
-        log_warn("cannot reload the TLS files for the source; the previous ones stay in use",
-                 LOG_STR("error", buf_cstr(&error)));
+    const struct condition *c = &conditions[CONDITION_STANDBY_DIFFERS];
+    if (s->state.difference[0] == '\0' || trusted_rev < s->state.trusted_rev) {
+        s->state.trusted_rev = trusted_rev;
     }
-    buf_deinit(&error);
-}
-
-static void reload_done(struct env_job *job)
-{
-    struct standby *s = container_of(job, struct standby, reload);
-    s->reload_ms = env_mono_ms(s->env) + RELOAD_MS;
-    standby_job_end(s);
+    standby_reason(s->state.difference, "%s", reason);
+    log_error(c->summary, LOG_STR("reason", reason), LOG_STR("next", c->action));
+    standby_save(s);
 }
 
 /* ---- lifecycle ---- */
@@ -197,26 +190,24 @@ static void on_tick(struct env_timer *t)
         return;
     }
     s->env->exec->ops->timer_start(s->env->exec, t, STANDBY_TICK_MS);
-    poll_applied(s);
+    standby_poll_applied(s);
     if (s->follow.stage != FOLLOW_ENDED && env_mono_ms(s->env) >= s->denied_until_ms) {
-        follow_tick(s);
-        poll_tick(s);
+        standby_poll_tick(s);
+        standby_follow_tick(s); /* may end the polls */
     }
-    download_tick(s);
-    leases_tick(s);
-    users_tick(s);
-    verify_tick(s);
-    if (s->tls != NULL && env_mono_ms(s->env) >= s->reload_ms) {
-        s->reload_ms = UINT64_MAX;
-        s->reload = (struct env_job){.run = reload_run, .done = reload_done};
-        standby_job_start(s, &s->reload);
-    }
-    status_log(s);
-    replace_tick(s); /* last, because it may stop the member */
+    standby_download_tick(s);
+    standby_leases_tick(s);
+    standby_users_tick(s);
+    standby_verify_tick(s);
+    standby_status_log(s);
+    standby_replace_tick(s); /* last, because it may stop the member */
 }
 
 static int state_load(struct standby *s, struct buf *error)
 {
+    char *leftover = data_dir_path(s->data_dir, DATA_DIR_NEW_BACKLOG);
+    (void)s->env->disk->ops->unlink(s->env->disk, leftover);
+    mem_free(leftover);
     int err = standby_state_load(s->env->disk, s->data_dir, DATA_DIR_STANDBY, &s->state);
     if (err != 0) {
         buf_printf(error,
@@ -270,10 +261,13 @@ int standby_open(const struct standby_options *o, struct node_config *member, st
     s->member = member;
     s->data_dir = member->driver.data_dir;
     s->upstream =
-        (struct backup_upstream){poll_read_for_backup, status_backup_problem, status_staleness, s};
-    s->service = (struct service_standby){poll_read_for_clients, status_handle, s};
+        (struct backup_upstream){standby_poll_read_for_backup, standby_status_backup_problem,
+                                 standby_status_staleness, standby_status_trusted_rev, s};
+    s->service =
+        (struct service_standby){standby_poll_read_for_clients, standby_status_handle, s, false};
     s->tick.fire = on_tick;
     s->verify.interval_s = o->verify_interval_s;
+    s->snapshot_interval_s = o->snapshot_interval_s;
     if (standby_state_exists(s->env->disk, s->data_dir, DATA_DIR_PROMOTED)) {
         promoted_open(s, has_source);
         member->service.standby = &s->service;
@@ -285,7 +279,7 @@ int standby_open(const struct standby_options *o, struct node_config *member, st
     if (err == 0 && has_source) {
         buf_clear(&s->state.source);
         strv_join(&s->state.source, o->endpoints, ",");
-        err = source_open(s, o, error);
+        err = standby_source_open(s, o, error);
         err = err != 0 || o->has_data ? err : standby_seed(s, o, error);
     }
     if (err != 0) {
@@ -294,7 +288,10 @@ int standby_open(const struct standby_options *o, struct node_config *member, st
         return err;
     }
     s->follow.stage = has_source && s->state.stopped[0] == '\0' ? FOLLOW_WAITING : FOLLOW_ENDED;
-    member->driver.is_standby = true;
+    s->follow.has_backlog = standby_state_exists(s->env->disk, s->data_dir, DATA_DIR_BACKLOG);
+    s->service.withholds_keys = s->state.has_stale_users;
+    member->peer_urls.count = 0; /* that port has no users, and serves all data */
+    member->rejects_other_sites = member->driver.is_standby = true;
     member->driver.auto_upgrade = false; /* the source's version must be able to open a restore */
     member->service.standby = &s->service;
     member->service.standby_source = buf_cstr(&s->state.source);
@@ -326,26 +323,26 @@ void standby_stop(struct standby *s)
 {
     s->is_stopping = true;
     s->env->exec->ops->timer_stop(s->env->exec, &s->tick);
-    follow_end(s);
-    poll_end(s);
-    download_cancel(s);
-    leases_end(s);
-    source_request_end(&s->users.status);
-    source_request_end(&s->verify.call);
+    standby_follow_end(s);
+    standby_poll_end(s);
+    standby_download_cancel(s);
+    standby_leases_end(s);
+    standby_source_request_end(&s->users.status);
+    standby_source_request_end(&s->verify.call);
     atomic_store(&s->replace.to.is_canceled, true);
 }
 
 void standby_drain(struct standby *s, void (*on_drained)(void *arg), void *arg)
 {
-    const struct standby_request *view = &s->replace.view;
+    const struct standby_request *view = &s->replace.request;
     standby_stop(s);
-    if (s->replace.stage == PROMOTE_VIEWING && view->as.req.err == 0) {
+    if (s->replace.stage == REPLACE_VIEWING && view->as.req.err == 0) {
         backend_view_release(view->as.view.view);
     }
     s->on_drained = on_drained;
     s->drained_arg = arg;
     s->job_count++;
-    standby_job_end(s);
+    job_end(s);
 }
 
 void standby_close(struct standby *s)
@@ -354,16 +351,19 @@ void standby_close(struct standby *s)
         return;
     }
     ensure(s->job_count == 0 && s->follow.entry_count == 0);
-    if (s->client != NULL) {
-        client_destroy(s->client);
-    }
-    struct buf *bufs[] = {&s->state.source,         &s->save.error,      &s->leases.job.error,
-                          &s->leases.list.response, &s->users.job.error, &s->users.exported,
-                          &s->replace.job.error,    &s->replace.token,   &s->replace.cluster};
+    standby_source_request_end(&s->leases.list);
+    standby_source_disconnect(&s->verify.client);
+    standby_source_disconnect(&s->client);
+    struct buf *bufs[] = {&s->state.source,      &s->save.error,      &s->leases.job.error,
+                          &s->follow.backlog,    &s->users.job.error, &s->users.exported,
+                          &s->replace.job.error, &s->replace.token,   &s->replace.cluster};
     for (size_t i = 0; i < ARRAY_LEN(bufs); i++) {
         buf_deinit(bufs[i]);
     }
-    download_deinit(&s->download);
+    standby_download_deinit(&s->download);
+    strv_deinit(&s->endpoints);
+    mem_free(s->user);
+    mem_free(s->password);
     mem_free(s->leases.ids);
     mem_free(s);
 }

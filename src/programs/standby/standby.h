@@ -7,7 +7,7 @@
  *
  *     open -> start -> stop -> drain -> close
  *
- * Invariants S1 to S7 are in docs/internals/standby.md.
+ * Invariants S1 to S9 are in docs/internals/standby.md.
  * Thread: main. See test/e2e/standby_test.py; test/unit/standby.
  */
 #ifndef STANDBY_STANDBY_H
@@ -29,9 +29,10 @@ struct standby_options {
     const char *ca;
     const char *user; /* "": no login */
     const char *password;
-    int64_t verify_interval_s; /* 0: verify only on request */
-    struct client_tls *tls;    /* zeroed; the caller closes it after destroying the env */
-    bool has_data;             /* the data directory holds a standby, or a promoted member */
+    int64_t verify_interval_s;   /* 0: verify only on request */
+    int64_t snapshot_interval_s; /* 0: after the seed, snapshots only on request */
+    struct client_tls *tls;      /* zeroed; the caller reloads it, and closes it after the env */
+    bool has_data;               /* the data directory holds a standby, or a promoted member */
     /* Reports the progress of the seed, about once per second. `arg` is NULL. */
     void (*on_status)(void *arg, const char *text);
 };

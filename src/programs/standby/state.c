@@ -39,6 +39,8 @@ static int state_parse(const char *text, struct standby_state *out)
         !number_parse(text, "\nequal-time=", &out->equal_s) ||
         !number_parse(text, "\nequal-revision=", &out->equal_rev) ||
         !number_parse(text, "\nhighest-revision=", &out->highest_rev) ||
+        !number_parse(text, "\ntrusted-revision=", &out->trusted_rev) ||
+        !number_parse(text, "\nsnapshot-time=", &out->snapshot_s) ||
         !number_parse(text, "\ntimeline=", &out->timeline) ||
         !number_parse(text, "\nlast-revision=", &out->last_rev) ||
         !number_parse(text, "\nstart-revision=", &out->start_rev) ||
@@ -48,6 +50,7 @@ static int state_parse(const char *text, struct standby_state *out)
     (void)line_find(text, "\ndifference=", &difference);
     (void)snprintf(out->difference, sizeof(out->difference), "%.*s", (int)difference.len,
                    difference.data);
+    out->has_stale_users = strstr(text, "\nstale-users=1\n") != NULL;
     out->cluster_id = strtoull((const char *)id.data, &end, 16);
     buf_append_slice(&out->source, source);
     (void)snprintf(out->stopped, sizeof(out->stopped), "%.*s", (int)stopped.len, stopped.data);
@@ -81,7 +84,10 @@ int standby_state_save(struct env_disk *disk, const char *data_dir,
                "difference=%s\nequal-time=%" PRId64 "\nequal-revision=%" PRId64
                "\nhighest-revision=%" PRId64 "\n",
                state->difference, state->equal_s, state->equal_rev, state->highest_rev);
-    buf_printf(&text, "timeline=%" PRId64 "\n", state->timeline);
+    buf_printf(&text,
+               "timeline=%" PRId64 "\ntrusted-revision=%" PRId64 "\nsnapshot-time=%" PRId64
+               "\nstale-users=%d\n",
+               state->timeline, state->trusted_rev, state->snapshot_s, state->has_stale_users);
     if (state->last_rev != 0) {
         buf_printf(&text,
                    "last-revision=%" PRId64 "\nstart-revision=%" PRId64

@@ -16,12 +16,15 @@ enum { STANDBY_REASON_BYTES = 256 };
 struct standby_state {
     uint64_t cluster_id;                   /* of the source */
     struct buf source;                     /* its endpoints, for messages */
-    char stopped[STANDBY_REASON_BYTES];    /* why it never follows again; or "" */
+    char stopped[STANDBY_REASON_BYTES];    /* why it stopped following; or "" */
     char difference[STANDBY_REASON_BYTES]; /* the last verification found this; or "" */
     int64_t equal_s;                       /* Unix time of the last equal hashes; 0: none */
     int64_t equal_rev;
-    int64_t highest_rev; /* that the source has reported, as of the last save */
-    int64_t timeline;    /* number of the backup timeline that this member last wrote; 0: none */
+    int64_t trusted_rev;  /* with `difference`: later revisions may be wrong */
+    int64_t snapshot_s;   /* Unix time at which the last snapshot was requested */
+    bool has_stale_users; /* they may allow what the source forbids */
+    int64_t highest_rev;  /* that the source has reported, as of the last save */
+    int64_t timeline;     /* number of the backup timeline that this member last wrote; 0: none */
     /* Only after a promotion. */
     int64_t last_rev;  /* the last revision from the source */
     int64_t start_rev; /* of a forced promotion; otherwise 0 */

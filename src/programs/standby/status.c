@@ -8,14 +8,13 @@
 
 #include "base/log.h"
 #include "standby/internal.h"
-#include "wire/pb.h"
 #include "wire/standby.pb-c.h"
 
 enum { PROBLEM_LOG_MS = 60000, STALE_MS = 3 * STANDBY_POLL_MS };
 
 /* ---- following ---- */
 
-const char *status_problem(const struct standby *s)
+const char *standby_status_problem(const struct standby *s)
 {
     const struct poll *p = &s->poll;
     if (s->state.stopped[0] != '\0') {
@@ -27,8 +26,10 @@ const char *status_problem(const struct standby *s)
     if (s->replace.cause[0] != '\0') {
         return s->replace.cause;
     }
-    if (follow_is_off(s)) {
-        return replace_is_promoting(s) ? "it is being promoted" : "it is stopping";
+    if (standby_follow_is_off(s)) {
+        return standby_replace_is_promoting(s) ? "it is being promoted"
+               : s->is_stopping                ? "it is stopping"
+                                               : "it is being reseeded";
     }
     if (p->current_ms != 0 && env_mono_ms(s->env) - p->current_ms <= STANDBY_CURRENT_MS) {
         return NULL;
@@ -39,27 +40,34 @@ const char *status_problem(const struct standby *s)
     return p->source_rev == 0 ? "it has not reached the source yet" : "it is catching up";
 }
 
-/* Appends status_problem, and the progress or the failure of a reseed. */
+/* Appends standby_status_problem, and the progress or the failure of a reseed. */
 static void problem_append(const struct standby *s, struct buf *out)
 {
     const struct replace *r = &s->replace;
-    const char *problem = status_problem(s);
+    const char *problem = standby_status_problem(s);
     buf_append_cstr(out, problem != NULL ? problem : "");
-    if (problem != r->cause || r->kind != REPLACE_RESEED) {
-        return;
-    }
-    if (r->failure[0] != '\0' && (r->stage < RESEED_DOWNLOADING || r->stage == REPLACE_CLEARING)) {
-        buf_printf(out, "; the reseed failed: %s", r->failure);
-    } else if (r->stage != REPLACE_IDLE) {
+    if (r->stage != REPLACE_IDLE && r->kind == REPLACE_RESEED) {
         buf_append_cstr(out, "; reseeding: ");
-        replace_describe(s, out);
+        standby_replace_describe(s, out);
+    } else if (problem == r->cause && r->failure[0] != '\0') {
+        buf_printf(out, "; the reseed failed: %s", r->failure);
+    } else if (problem == r->cause) {
+        buf_append_cstr(out, "; it needs `cairnctl standby reseed`");
     }
 }
 
-const char *status_backup_problem(void *standby)
+const char *standby_status_backup_problem(void *standby)
 {
     const struct standby *s = standby;
-    return s->state.difference[0] != '\0' ? s->state.difference : status_problem(s);
+    return s->state.difference[0] != '\0' ? s->state.difference : standby_status_problem(s);
+}
+
+int64_t standby_status_trusted_rev(void *standby)
+{
+    const struct standby_state *state = &((const struct standby *)standby)->state;
+    return state->difference[0] == '\0' ? INT64_MAX
+           : state->trusted_rev > 0     ? state->trusted_rev
+                                        : 1;
 }
 
 /* Returns -1 if it is unknown. */
@@ -75,21 +83,20 @@ static int64_t lag_revisions(const struct standby *s)
 
 /* ---- leases and users ---- */
 
-bool copy_begin(struct standby *s, struct copy *c)
+bool standby_copy_begin(struct standby *s, struct copy *c, uint64_t interval_ms)
 {
     uint64_t now = env_mono_ms(s->env);
-    if (!s->follow.is_verified || now < s->denied_until_ms ||
-        (now < c->due_ms && !c->is_requested)) {
+    if (now < s->denied_until_ms || (now < c->due_ms && !c->is_requested)) {
         return false;
     }
     c->start_ms = now;
-    c->due_ms = now + STANDBY_POLL_MS;
+    c->due_ms = now + interval_ms;
     c->is_forced = c->is_requested;
     c->is_requested = false;
     return true;
 }
 
-void copy_end(struct standby *s, struct copy *c, const char *problem)
+void standby_copy_end(struct standby *s, struct copy *c, const char *problem)
 {
     standby_reason(c->problem, "%s", problem != NULL ? problem : "");
     c->is_forced = false;
@@ -106,16 +113,19 @@ static const char *copy_problem(const struct standby *s, const struct copy *c)
     if (c->problem[0] != '\0') {
         return c->problem;
     }
+    if (c == &s->users.copy && s->state.has_stale_users) {
+        return "the source has not confirmed them";
+    }
     bool is_old =
         env_mono_ms(s->env) - (c->matched_ms != 0 ? c->matched_ms : s->start_ms) > STALE_MS;
     return is_old ? "they have not been compared with the source for 3 minutes" : NULL;
 }
 
 /* A standby that does not follow reports only that. */
-const char *status_staleness(void *standby)
+const char *standby_status_staleness(void *standby)
 {
     const struct standby *s = standby;
-    if (status_problem(s) != NULL) {
+    if (standby_status_problem(s) != NULL) {
         return NULL;
     }
     const char *users = copy_problem(s, &s->users.copy);
@@ -126,8 +136,9 @@ const char *status_staleness(void *standby)
 
 static enum condition_id condition_of(const struct standby *s)
 {
-    return s->state.stopped[0] != '\0' ? CONDITION_STANDBY_STOPPED
-                                       : CONDITION_STANDBY_NOT_FOLLOWING;
+    return s->state.stopped[0] != '\0' || s->replace.cause[0] != '\0'
+               ? CONDITION_STANDBY_STOPPED
+               : CONDITION_STANDBY_NOT_FOLLOWING;
 }
 
 void standby_conditions(const struct standby *s, struct condition_set *set)
@@ -136,7 +147,7 @@ void standby_conditions(const struct standby *s, struct condition_set *set)
         return;
     }
     struct buf problem = BUF_INIT;
-    const char *staleness = status_staleness(s->upstream.arg);
+    const char *staleness = standby_status_staleness(s->upstream.arg);
     problem_append(s, &problem);
     if (problem.len > 0) {
         condition_raise(set, condition_of(s), "%s", buf_cstr(&problem));
@@ -156,14 +167,14 @@ void standby_conditions(const struct standby *s, struct condition_set *set)
     buf_deinit(&problem);
 }
 
-void status_log(struct standby *s)
+void standby_status_log(struct standby *s)
 {
-    bool is_following = status_problem(s) == NULL;
+    bool is_following = standby_status_problem(s) == NULL;
     uint64_t now = env_mono_ms(s->env);
     if (is_following && !s->was_following) {
         s->log_ms = 0;
         log_info("the standby follows its source", LOG_I64("revision", standby_rev(s)));
-    } else if (!is_following && now >= s->log_ms && !replace_is_promoting(s)) {
+    } else if (!is_following && now >= s->log_ms && !standby_replace_is_promoting(s)) {
         const struct condition *c = &conditions[condition_of(s)];
         struct buf problem = BUF_INIT;
         problem_append(s, &problem);
@@ -184,7 +195,8 @@ void standby_collect(const struct standby *s, struct metrics *m)
         return;
     }
     (void)snprintf(id, sizeof(id), "%" PRIx64, s->state.cluster_id);
-    metric_set(metrics_with(m, METRIC_STANDBY_FOLLOWING, labels), status_problem(s) == NULL);
+    metric_set(metrics_with(m, METRIC_STANDBY_FOLLOWING, labels),
+               standby_status_problem(s) == NULL);
     metric_set(metrics_with(m, METRIC_STANDBY_VERIFIED_TIMESTAMP_SECONDS, labels),
                (double)s->state.equal_s);
     if (s->poll.source_rev != 0) {
@@ -229,8 +241,8 @@ static void standby_status_append(const struct standby *s, Cairnpb__StandbyStatu
     Cairnpb__StandbyVerification verification = verification_status(s);
     struct buf problem = BUF_INIT, stage = BUF_INIT;
     problem_append(s, &problem);
-    if (replace_is_promoting(s)) {
-        replace_describe(s, &stage);
+    if (standby_replace_is_promoting(s) || s->replace.stage != REPLACE_IDLE) {
+        standby_replace_describe(s, &stage);
     }
     status.source_revision = s->poll.source_rev;
     status.lag_ms = lag_ms(s);
@@ -238,15 +250,18 @@ static void standby_status_append(const struct standby *s, Cairnpb__StandbyStatu
     status.leases = &leases;
     status.users = &users;
     status.verification = &verification;
-    status.promotion->stage = wire_pb_bytes(buf_slice(&stage));
+    *(standby_replace_is_promoting(s) ? &status.promotion->stage : &status.reseed_stage) =
+        wire_pb_bytes(buf_slice(&stage));
+    status.reseed_failure = text_of(s->replace.failure);
+    status.cluster_id = core_cluster_id(driver_core(s->driver));
     status.promotion->failure = text_of(s->replace.promotion_failure);
     wire_pb_append(out, &status.base);
     buf_deinit(&problem);
     buf_deinit(&stage);
 }
 
-void status_handle(void *standby, enum service_standby_method method, bool is_forced,
-                   struct buf *out)
+void standby_status_handle(void *standby, enum service_standby_method method, bool is_forced,
+                           struct buf *out)
 {
     struct standby *s = standby;
     Cairnpb__StandbyStatus status = CAIRNPB__STANDBY_STATUS__INIT;
@@ -265,9 +280,11 @@ void status_handle(void *standby, enum service_standby_method method, bool is_fo
         return;
     }
     if (method == SERVICE_STANDBY_VERIFY) {
-        verify_start(s);
+        standby_verify_start(s);
     } else if (method == SERVICE_STANDBY_PROMOTE) {
-        replace_promote(s, is_forced);
+        standby_replace_start(s, is_forced ? REPLACE_FORCED : REPLACE_PLANNED);
+    } else if (method == SERVICE_STANDBY_RESEED) {
+        standby_replace_start(s, REPLACE_RESEED);
     }
     standby_status_append(s, status, out);
 }

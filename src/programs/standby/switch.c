@@ -4,18 +4,19 @@
 #include <inttypes.h>
 
 #include "backup/repository/timeline_origin.h"
+#include "base/limits.h"
 #include "base/log.h"
 #include "base/strv.h"
 #include "bolt/whole_file.h"
+#include "driver/quota_file.h"
 #include "mvcc/mvcc.h"
 #include "schema/compat_pin.h"
 #include "schema/schema.h"
 
-/* In an old directory. It proves that a switch created the directory, and its time says when. */
+/* In an old directory. It proves that a switch created the directory. */
 #define RETIRED_FILE "cairn/retired"
 
 enum { FILE_MODE = 0600, COPY_BYTES = 1 << 20, CARRIED_BYTES_MAX = 1 << 16 };
-enum { OLD_KEEP_MS = 24 * 3600 * 1000 };
 
 static int disk_failed(struct env_disk *disk, int err, const char *what, const char *path,
                        struct buf *error)
@@ -25,6 +26,51 @@ static int disk_failed(struct env_disk *disk, int err, const char *what, const c
         env_disk_error(disk, error);
     }
     return err;
+}
+
+/* ---- old directories ---- */
+
+static void old_remove(struct env_disk *disk, const char *data_dir)
+{
+    struct strv names = {0};
+    int err = env_list_names(disk, data_dir, &names);
+    for (size_t i = 0; err == 0 && i < names.count; i++) {
+        char *path = env_path_join(data_dir, names.items[i]),
+             *marker = env_path_join(path, RETIRED_FILE);
+        if (slice_has_prefix(slice_cstr(names.items[i]), SLICE_LIT(STANDBY_OLD_PREFIX)) &&
+            env_exists(disk, marker)) {
+            log_info("removing data of the standby from before an earlier reseed",
+                     LOG_STR("path", path));
+            err = env_remove_all(disk, path);
+        }
+        mem_free(path);
+        mem_free(marker);
+    }
+    if (err != 0) {
+        log_warn("cannot remove the standby's old directories", LOG_STR("path", data_dir),
+                 LOG_ERR(err));
+    }
+    strv_deinit(&names);
+}
+
+int standby_switch_make_room(struct env_disk *disk, const char *data_dir, struct buf *error)
+{
+    char *db = data_dir_path(data_dir, DATA_DIR_DB);
+    struct env_stat stat = {0};
+    (void)disk->ops->stat(disk, db, &stat); /* the copy reports an error */
+    mem_free(db);
+    uint64_t needed = stat.size + STANDBY_RESERVE_BYTES, free_bytes;
+    if (disk->ops->free_space(disk, data_dir, &free_bytes) == 0 && free_bytes < needed) {
+        old_remove(disk, data_dir);
+    }
+    if (disk->ops->free_space(disk, data_dir, &free_bytes) != 0 || free_bytes >= needed) {
+        return 0;
+    }
+    buf_printf(error,
+               "the disk of %s has %" PRIu64 " MiB free, but the copy needs %" PRIu64
+               " MiB. Free space, or enlarge the disk",
+               data_dir, free_bytes >> 20, needed >> 20);
+    return ERR_NO_SPACE;
 }
 
 /* ---- the database ---- */
@@ -65,16 +111,7 @@ static int placeholder_count(void *count, struct slice key, struct slice value)
 
 static int copy_prepare(struct standby_switch *w, struct buf *error)
 {
-    struct env_disk *disk = w->staging.disk;
-    uint64_t needed = bolt_tx_size_bytes(w->tx) + STANDBY_RESERVE_BYTES, free_bytes;
     int64_t last = 0;
-    if (disk->ops->free_space(disk, w->staging.data_dir, &free_bytes) == 0 && free_bytes < needed) {
-        buf_printf(error,
-                   "the disk of %s has %" PRIu64 " MiB free, but the copy needs %" PRIu64
-                   " MiB. Free space, for example by removing " STANDBY_OLD_PREFIX "* there",
-                   w->staging.data_dir, free_bytes >> 20, needed >> 20);
-        return ERR_NO_SPACE;
-    }
     w->state.placeholder_leases = 0;
     int err = schema_last_revision(w->tx, &last);
     err = err != 0 ? err
@@ -82,6 +119,8 @@ static int copy_prepare(struct standby_switch *w, struct buf *error)
                                         &w->state.placeholder_leases);
     if (err != 0) {
         buf_printf(error, "cannot read the standby's database: %s", err_text(err));
+    } else if (w->state.start_rev == 0 && last > w->old_rev) {
+        w->state.last_rev = w->old_rev = last; /* a lease expired before the view was taken */
     } else if (w->state.start_rev != 0) {
         ensure(w->state.start_rev > last);
         w->conf.bump_revision = (uint64_t)(w->state.start_rev - last);
@@ -117,7 +156,8 @@ static int snapshot_check(const struct standby_switch *w, struct buf *error)
     int64_t last = 0;
     int err = bolt_open_readonly(disk, w->conf.file, NULL, &tx);
     if (err == 0) {
-        err = schema_last_revision(tx, &last);
+        err = bolt_check(tx, NULL, NULL);
+        err = err != 0 ? err : schema_last_revision(tx, &last);
         bolt_close_readonly(tx);
     }
     if (err != 0) {
@@ -125,8 +165,10 @@ static int snapshot_check(const struct standby_switch *w, struct buf *error)
     } else if (version.major > 3 || version.minor > COMPAT_LATEST) {
         buf_append_cstr(error, "the source runs a version that is too new. Upgrade Cairn");
         err = ERR_UNSUPPORTED;
-    } else if (w->old_rev != 0 && last <= w->old_rev) {
-        buf_printf(error, "the source's snapshot ends at revision %" PRId64 ", which is not new",
+    } else if (last < w->min_rev && w->min_rev > 1) { /* revision 1 has no record */
+        buf_printf(error,
+                   "the source's snapshot ends at revision %" PRId64
+                   ", before the standby. Try again",
                    last);
         err = ERR_INVALID;
     }
@@ -152,6 +194,17 @@ static int file_carry(const struct standby_switch *w, const char *staged, enum d
     return err;
 }
 
+/* A standby has no quota, but the promoted member has one, and must accept writes. */
+static int quota_raise(const struct standby_switch *w, const char *staged)
+{
+    int64_t quota = quota_file_load(w->staging.disk, staged, w->quota_flag_bytes);
+    const struct quota_file raised = {.quota_bytes = (int64_t)bolt_tx_size_bytes(w->tx) / 2 * 3,
+                                      .flag_bytes = w->quota_flag_bytes};
+    bool is_enough = quota < 0 || (quota == 0 ? (int64_t)LIMIT_QUOTA_BYTES_DEFAULT : quota) >=
+                                      raised.quota_bytes;
+    return is_enough ? 0 : quota_file_write(w->staging.disk, staged, &raised);
+}
+
 /* The origin and the list of timelines make the new backup timeline a child of the old one. */
 static int files_write(const struct standby_switch *w, struct buf *error)
 {
@@ -163,11 +216,16 @@ static int files_write(const struct standby_switch *w, struct buf *error)
     }
     origin.start_revision = w->state.start_rev;
     char *staged = restore_staging_data_dir(&w->staging);
+    char *backlog = data_dir_path(staged, DATA_DIR_BACKLOG);
     int err = standby_state_save(disk, staged, &w->state);
+    err = err != 0 || w->backlog == NULL ? err : disk->ops->rename(disk, w->backlog, backlog);
+    err = err != 0 ? err : env_sync_parent(disk, backlog);
     err = err != 0 ? err : file_carry(w, staged, DATA_DIR_QUOTA);
+    err = err != 0 || w->tx == NULL ? err : quota_raise(w, staged);
     err = err != 0 ? err : file_carry(w, staged, DATA_DIR_BACKUP_TIMELINES);
     err = err != 0 || origin.parent.number == 0 ? err : backup_origin_save(disk, staged, &origin);
     err = disk_failed(disk, err, "write to", staged, error);
+    mem_free(backlog);
     mem_free(staged);
     return err;
 }
@@ -218,6 +276,7 @@ static char *old_path(const struct restore_staging *b, const char *revision)
 static int member_rename(const struct restore_staging *b, const char *revision, struct buf *error)
 {
     struct env_disk *disk = b->disk;
+    old_remove(disk, b->data_dir);
     char *member = data_dir_path(b->data_dir, DATA_DIR_MEMBER);
     char *marker = env_path_join(member, RETIRED_FILE), *old = old_path(b, revision);
     int err = env_write_file(disk, marker, SLICE_NULL, FILE_MODE);
@@ -272,44 +331,4 @@ int standby_switch_finish(const struct restore_staging *b, bool *out_has_switche
     }
     buf_deinit(&plan);
     return err;
-}
-
-/* ---- old directories ---- */
-
-/* Returns when `name` was retired, or INT64_MIN if it is no old directory. */
-static int64_t retired_ms(struct env_disk *disk, const char *data_dir, const char *name)
-{
-    struct buf path = BUF_INIT;
-    struct env_stat st;
-    buf_printf(&path, "%s/%s/" RETIRED_FILE, data_dir, name);
-    bool is_old = slice_has_prefix(slice_cstr(name), SLICE_LIT(STANDBY_OLD_PREFIX)) &&
-                  disk->ops->stat(disk, buf_cstr(&path), &st) == 0;
-    buf_deinit(&path);
-    return is_old ? st.mtime_ms : INT64_MIN;
-}
-
-void standby_switch_prune(struct env_disk *disk, const char *data_dir, int64_t now_ms)
-{
-    struct strv names = {0};
-    int64_t newest_ms = INT64_MIN;
-    int err = env_list_names(disk, data_dir, &names);
-    for (size_t i = 0; i < names.count; i++) {
-        int64_t ms = retired_ms(disk, data_dir, names.items[i]);
-        newest_ms = ms > newest_ms ? ms : newest_ms;
-    }
-    for (size_t i = 0; err == 0 && i < names.count; i++) {
-        int64_t ms = retired_ms(disk, data_dir, names.items[i]);
-        if (ms != INT64_MIN && ms < newest_ms && ms <= now_ms - OLD_KEEP_MS) {
-            char *path = env_path_join(data_dir, names.items[i]);
-            log_info("removing data of the standby from before an earlier reseed",
-                     LOG_STR("path", path));
-            err = env_remove_all(disk, path);
-            mem_free(path);
-        }
-    }
-    if (err != 0) {
-        log_warn("cannot remove the standby's old directories", LOG_STR("path", data_dir),
-                 LOG_ERR(err));
-    }
-    strv_deinit(&names);
 }

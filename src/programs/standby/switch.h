@@ -6,7 +6,7 @@
  *     commit   member.new/plan    the commit point
  *     finish   member -> member.old-REVISION, then the staged member -> member
  *
- * `finish` runs at every start, so a normal switch and crash recovery share one path.
+ * Only the newest old directory is kept. `finish` runs at every start, so a normal switch and crash recovery share one path.
  *
  * Invariant S6: until the plan is durable, the directory is the old standby's. Afterward, every
  * start completes the switch.
@@ -36,6 +36,9 @@ struct standby_switch {
     struct bolt_tx *tx;            /* the database to copy, for a promotion; borrowed */
     struct standby_state state;    /* of the new member; the build counts its placeholder leases */
     int64_t old_rev;               /* of the old member; 0: there is none */
+    int64_t min_rev;               /* conf.file must have reached this revision */
+    const char *backlog;           /* a synced file that becomes DATA_DIR_BACKLOG; or NULL */
+    int64_t quota_flag_bytes;      /* --quota-backend-bytes */
     struct backup_timeline parent; /* of the old member's backup; number 0: none */
     _Atomic uint64_t copied_bytes; /* output: progress */
     _Atomic bool is_canceled;      /* ends a copy with ERR_CLOSED */
@@ -51,8 +54,9 @@ MUST_USE int standby_switch_commit(const struct standby_switch *w, struct buf *e
  * standby. Sets *out_has_switched if it installed a member. */
 MUST_USE int standby_switch_finish(const struct restore_staging *staging, bool *out_has_switched,
                                    struct buf *error);
-/* Removes the old directories that were retired at least 24 hours before `now_ms` (Unix time),
- * except the newest. Failures are logged. */
-void standby_switch_prune(struct env_disk *disk, const char *data_dir, int64_t now_ms);
+/* Fails unless a copy of the member's database fits on the disk. If necessary, it first removes the
+ * old directories, which the switch would do anyway. */
+MUST_USE int standby_switch_make_room(struct env_disk *disk, const char *data_dir,
+                                      struct buf *error);
 
 #endif

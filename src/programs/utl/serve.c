@@ -57,8 +57,7 @@ struct backup_server {
     struct node_config config;
     struct node *member;
     char *url;
-    struct strv origins; /* CORS: only the member's own origin */
-    struct strv hosts;   /* accepted in the Host header */
+    struct strv hosts; /* accepted in the Host header */
     char *data_dir;
     struct backup_point point;
     struct buf member_error; /* the member's error, if it failed */
@@ -136,8 +135,8 @@ static void configure(struct backup_server *m)
         .service = {.request_timeout_ms = TIMEOUT_MS, .bcrypt_cost = AUTH_BCRYPT_COST_MIN},
         .tokens = {.spec = "simple"},
         .client_urls = {{m->url}, 1},
-        .cors = &m->origins,
-        .host_whitelist = url_is_unix(m->url) ? NULL : &m->hosts,
+        .host_whitelist = &m->hosts,
+        .rejects_other_sites = true,
         .has_json_gateway = true,
         .console = has_console(m) ? HTTPAPI_CONSOLE_READ : HTTPAPI_CONSOLE_OFF,
         .events = &events,
@@ -211,7 +210,7 @@ static int socket_choose(struct backup_server *m)
             strpbrk(candidates[i], " ,%?#") == NULL) {
             buf_printf(&url, "unix://%s", candidates[i]);
             m->url = mem_strdup(buf_cstr(&url));
-            strv_add(&m->origins, buf_slice(&url));
+            strv_add(&m->hosts, SLICE_LIT("*")); /* no browser reaches the socket */
         }
     }
     if (m->url == NULL) {
@@ -233,10 +232,6 @@ static void hosts_allow(struct backup_server *m)
     struct slice host = url_address(m->url);
     host.len = (size_t)((const uint8_t *)memrchr(host.data, ':', host.len) - host.data);
     strv_add(&m->hosts, host);
-    strv_add(&m->hosts, SLICE_LIT("localhost"));
-    strv_add(&m->hosts, SLICE_LIT("127.0.0.1"));
-    strv_add(&m->hosts, SLICE_LIT("::1"));
-    strv_add(&m->origins, slice_cstr(m->url));
 }
 
 static int address_check(struct backup_server *m)
@@ -308,7 +303,6 @@ int utl_run_backup_serve(struct cli_ctx *ctx)
     os_env_destroy(m.cmd.env);
     mem_free(m.data_dir);
     mem_free(m.url);
-    strv_deinit(&m.origins);
     strv_deinit(&m.hosts);
     return rc;
 }

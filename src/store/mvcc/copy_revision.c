@@ -97,7 +97,8 @@ static void placeholder_release(struct lessor *l, int64_t id)
     }
 }
 
-static void event_apply(struct mvcc_store *s, const struct wire_event *e, uint64_t now_ms)
+static void event_apply(struct mvcc_store *s, const struct wire_event *e, bool is_last,
+                        uint64_t now_ms)
 {
     struct lessor *l = s->opts.lessor;
     struct keyindex_pos pos;
@@ -115,6 +116,8 @@ static void event_apply(struct mvcc_store *s, const struct wire_event *e, uint64
         s->counts.puts++;
         s->counts.put_bytes += e->kv.key.len + e->kv.value.len;
     }
+    s->counts.copied_writes += e->type != WIRE_EVENT_DELETE || old_lease == 0 ||
+                               (is_last && lessor_key_count(l, old_lease) > 0);
     placeholder_release(l, old_lease);
 }
 
@@ -127,7 +130,7 @@ static int events_apply(struct mvcc_store *s, struct slice events, uint64_t now_
             return ERR_AGAIN;
         }
         ensure(event_next(events, &w->op, &e));
-        event_apply(s, &e, now_ms);
+        event_apply(s, &e, w->op == events.len, now_ms);
     }
     return 0;
 }

@@ -159,9 +159,10 @@ struct mvcc_counts {
     uint64_t puts;
     uint64_t deletes;
     uint64_t txns;
-    uint64_t put_bytes; /* keys and values */
-    uint64_t compacted; /* records removed by compaction */
-    uint64_t work;      /* of all steps, in the unit of MVCC_STEP_WORK */
+    uint64_t put_bytes;     /* keys and values */
+    uint64_t compacted;     /* records removed by compaction */
+    uint64_t work;          /* of all steps, in the unit of MVCC_STEP_WORK */
+    uint64_t copied_writes; /* events of mvcc_apply_revision that no lease expiry explains */
     struct mvcc_written written;
 };
 /* Returns the counters. The pointer is valid as long as the store. */

@@ -54,7 +54,7 @@ static void check(const char *script, const char *expected, int expected_err)
     int err = 0;
     for (const char *p = script; err == 0 && *p != '\0'; p++) {
         if (*p == '+' || *p == '.') {
-            err = assembler_add(&a, buf_slice(&response), *p == '+');
+            err = standby_assembler_add(&a, buf_slice(&response), *p == '+');
             buf_clear(&response);
         } else {
             event_append(&response, *p - '0');
@@ -62,7 +62,7 @@ static void check(const char *script, const char *expected, int expected_err)
     }
     assert_string_equal(buf_cstr(&out), expected);
     assert_int_equal(err, expected_err);
-    assembler_deinit(&a);
+    standby_assembler_deinit(&a);
     buf_deinit(&out);
     buf_deinit(&response);
 }
@@ -97,13 +97,13 @@ static void test_digest_covers_every_field(void **state)
     const struct slice a = SLICE_LIT("a"), b = SLICE_LIT("b");
     const struct wire_kv kvs[] = {{a, 2, 3, 1, a, 0}, {b, 2, 3, 1, a, 0}, {a, 3, 3, 1, a, 0},
                                   {a, 2, 3, 2, a, 0}, {a, 2, 3, 1, b, 0}, {a, 2, 3, 1, a, 7}};
-    uint64_t first = assembler_digest(0, false, &kvs[0]);
+    uint64_t first = standby_assembler_digest(0, false, &kvs[0]);
     (void)state;
     for (size_t i = 1; i < ARRAY_LEN(kvs); i++) {
-        assert_true(assembler_digest(0, false, &kvs[i]) != first);
+        assert_true(standby_assembler_digest(0, false, &kvs[i]) != first);
     }
-    assert_true(assembler_digest(0, true, &kvs[0]) != first);
-    assert_true(assembler_digest(first, false, &kvs[0]) != first);
+    assert_true(standby_assembler_digest(0, true, &kvs[0]) != first);
+    assert_true(standby_assembler_digest(first, false, &kvs[0]) != first);
 }
 
 int main(void)

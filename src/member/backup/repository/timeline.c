@@ -246,6 +246,13 @@ void backup_timeline_suggest(const struct backup_timeline_info *timelines, size_
     bool is_time = target.kind == BACKUP_TO_TIME;
     for (size_t i = 0; i < count; i++) {
         uint32_t number = timelines[i].timeline.number;
+        if (i != tried && target.kind == BACKUP_LATEST && timelines[i].first_revision != 0) {
+            buf_printf(error, ". Timeline %" PRIu32 " ends at ", number);
+            backup_point_describe(error, timelines[i].revision, timelines[i].time_s);
+            buf_printf(error, "; to restore that, use %s%s%" PRIu32 "%s",
+                       setting == NULL ? "--timeline" : setting, setting == NULL ? " " : "=",
+                       number, setting == NULL ? "" : ":latest");
+        }
         if (i == tried || !covers_target(&timelines[i], target)) {
             continue;
         }

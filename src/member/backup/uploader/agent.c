@@ -203,6 +203,7 @@ void backup_agent_init(struct backup_agent *b, struct objstore *to)
                                           .presence_check = &b->presence_check,
                                           .observer = &b->observer,
                                           .quorum_check = &b->quorum_check,
+                                          .upstream = b->options.upstream,
                                           .tls = b->options.tls,
                                           .pool = b->options.pool};
     b->observer = (struct backup_observer){

@@ -38,6 +38,8 @@ struct backup_upstream {
     const char *(*problem)(void *arg);
     /* Like `problem`, for stale users, roles or lease TTLs. */
     const char *(*staleness)(void *arg);
+    /* Returns the revision after which the standby's data may be wrong, or INT64_MAX. */
+    int64_t (*trusted_rev)(void *arg);
     void *arg;
 };
 
@@ -88,6 +90,8 @@ void backup_agent_close(struct backup_agent *b);
 void backup_agent_collect(const struct backup_agent *b, struct metrics *m);
 /* Returns the number of the timeline that this member uploads to, or 0. */
 uint32_t backup_agent_timeline(const struct backup_agent *b);
+/* Returns true if this member holds wrong data, and the repository does not record that yet. */
+bool backup_agent_needs_distrust(const struct backup_agent *b);
 /* Returns the TLS context for the repository, which the agent owns, or NULL if there is none. */
 struct tls_context *backup_agent_tls_context(const struct backup_agent *b);
 

@@ -8,6 +8,7 @@
 #include "backup/uploader/agent_election.h"
 
 #include "backup/repository/cms.h"
+#include "backup/uploader/agent.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "core/conditions.h"
@@ -38,9 +39,21 @@ static uint64_t now_ms(const struct agent_election *e)
 
 /* ---- this member's state ---- */
 
+static int64_t trusted_rev(const struct agent_election *e)
+{
+    return e->upstream != NULL ? e->upstream->trusted_rev(e->upstream->arg)
+                               : core_agreed_rev(core_of(e));
+}
+
 static bool has_wrong_data(const struct agent_election *e)
 {
-    return core_is_diverged(core_of(e)) || e->quorum_check->is_outvoted;
+    return core_is_diverged(core_of(e)) || e->quorum_check->is_outvoted ||
+           (e->upstream != NULL && trusted_rev(e) != INT64_MAX);
+}
+
+bool agent_election_needs_distrust(const struct agent_election *e)
+{
+    return has_wrong_data(e) && (!e->had_wrong_data || e->observer->is_distrust_pending);
 }
 
 static bool is_healthy(const struct agent_election *e)
@@ -409,7 +422,7 @@ static struct backup_distrust own_distrust(const struct agent_election *e,
 {
     struct core *core = core_of(e);
     struct backup_distrust d = {.member_id = core_member_id(core),
-                                .from = has_wrong_data(e) ? core_agreed_rev(core) : 0};
+                                .from = has_wrong_data(e) ? trusted_rev(e) : 0};
     if (st->objects > 0) {
         d.timeline = (struct backup_timeline){st->timeline, core_cluster_id(core)};
         d.to = core_rev(core);
@@ -431,6 +444,7 @@ static void distrust_update(struct agent_election *e)
         backup_uploader_set_needs_distrust(e->uploader, false);
         e->is_own_distrust = false;
     }
+    e->had_wrong_data &= e->upstream == NULL || has_wrong_data(e); /* a verification can clear it */
     if (has_wrong_data(e) && !e->had_wrong_data) {
         backup_uploader_set_needs_distrust(e->uploader, true);
         e->had_wrong_data = true;

@@ -64,8 +64,9 @@ struct agent_election {
     const struct backup_presence_check *presence_check;
     struct backup_observer *observer;
     const struct quorum_check *quorum_check;
-    const struct net_tls_factory *tls; /* for dialing peers; NULL: no URL needs TLS */
-    struct net_conn_pool *pool;        /* NULL: connections are not reused */
+    const struct backup_upstream *upstream; /* NULL unless the member is a standby */
+    const struct net_tls_factory *tls;      /* for dialing peers; NULL: no URL needs TLS */
+    struct net_conn_pool *pool;             /* NULL: connections are not reused */
     /* Output. */
     uint64_t token; /* nonzero while this member is the uploader; new for each election win */
     /* Private. */
@@ -98,5 +99,7 @@ size_t agent_election_reports(const struct agent_election *e, struct backup_repo
  * in flight, its last one failed or is less than 100 ms old. The bits then go with its next
  * poll. */
 void agent_election_forward(struct agent_election *e, uint64_t requests);
+/* Implements backup_agent_needs_distrust. */
+bool agent_election_needs_distrust(const struct agent_election *e);
 
 #endif

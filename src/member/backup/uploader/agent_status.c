@@ -209,6 +209,11 @@ void backup_agent_collect_status(const struct backup_agent *b, struct metrics *m
     mem_free(s);
 }
 
+bool backup_agent_needs_distrust(const struct backup_agent *b)
+{
+    return b->uploader != NULL && agent_election_needs_distrust(&b->election);
+}
+
 uint32_t backup_agent_timeline(const struct backup_agent *b)
 {
     struct backup_uploader_stats st = {0};

@@ -48,7 +48,8 @@ enum {
     UPLOADER_ERROR_LOG_MS = 300000,
     /* between progress messages while there is no recovery point */
     UPLOADER_PROGRESS_MS = 10000,
-    UPLOADER_PASSIVE_MS = 30000,  /* between searches on a standby member */
+    UPLOADER_UNCONFIRMED_MS = 10000, /* until a standby stops waiting for its source */
+    UPLOADER_PASSIVE_MS = 30000,     /* between searches on a standby member */
     UPLOADER_CANDIDATES_MAX = 4,  /* timelines that are compared, of this cluster and of others */
     UPLOADER_HEAD_READS_MAX = 64, /* invalid objects that are skipped to find the head */
     UPLOADER_COMPARE_REVISIONS = 20000,

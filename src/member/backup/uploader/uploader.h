@@ -23,7 +23,8 @@
  *   UPLOADER_HOLD_MS when it does not.
  * - R3: All stored times use the repository's clock, which is read before anything is written. A
  *   time is stored only if a linearizable read has shown that the member was current then. A
- *   standby reads from its source. Without it, a standby only uploads the revisions that it has.
+ *   standby reads from its source. Without it, a standby only uploads the revisions that it has,
+ *   if necessary as a base backup.
  * - R4: A base backup that does not fit never takes space from the change log. Its pieces are
  *   deleted at once.
  * - R5: The timeline's origin object is read before every upload. A repository that was swapped,

@@ -42,8 +42,12 @@ bool uploader_base_is_due(const struct backup_uploader *s)
         s->log_segments >= UPLOADER_LOG_OBJECTS || s->log_bytes >= bytes ||
         uploader_repo_time_s(s) - s->base_s >=
             (s->options.base_max_age_s != 0 ? s->options.base_max_age_s : UPLOADER_BASE_AGE_S);
+    /* Without its source, a standby takes one only if nothing else can restore its data (R3). */
+    bool is_last_resort =
+        !s->has_base &&
+        uploader_now_ms(s) > u64_max(s->current_ms, s->elected_ms) + UPLOADER_UNCONFIRMED_MS;
     return is_wanted && uploader_now_ms(s) >= s->next_base_ms && s->read_done > 0 &&
-           uploader_is_current(s) && !s->is_unconfirmed; /* R3 */
+           uploader_is_current(s) && (!s->is_unconfirmed || is_last_resort);
 }
 
 /* ---- the temporary copy ---- */
