@@ -733,6 +733,11 @@ static void restore_as_documented(unsigned lost_key)
         if (now_ms() >= end_ms) {
             fail("liveness: the restore on %s does not succeed", m->name);
         }
+        /* A lost learner blocks other joins until the administrator starts or removes it. */
+        struct core *core = m->process == NULL ? NULL : sim_process_core(m->process);
+        const struct membership *list = core == NULL ? NULL : core_members(core);
+        excludes &= list == NULL || membership_voter_count(list) == list->count ||
+                    now_ms() < end_ms - SETTLE_MS / 2;
         command_start(m, RESTORE, source, excludes ? third->name : NULL);
         if (marker_of(m) != 0) {
             rejoin(excludes || draw(2) == 0 ? second : third, m);
