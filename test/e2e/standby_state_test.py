@@ -173,6 +173,7 @@ def test_deleted_user_gets_no_keys_and_causes_no_snapshot(t):
     s.start()
     for command in (['get', 'a', '--consistency=s'], ['watch', 'a'], ['snapshot', 'save', 'copy.db'], ['lease', 'timetolive', '--keys', f'{lease:x}']):
         assert 'serves no keys' in s.ctl(*command, ok=False)[1], command
+    assert 'authentication setting are out of date' in s.ctl('standby', 'promote', '--force', input='no\n', ok=False)[1]
     source.cut(False)
     until('it has compared the users', lambda: 'standby verify' in s.status()['users_problem'])
     assert source.snapshots() == 1

@@ -9,7 +9,7 @@ import threading
 import pytest
 
 import reference
-from cairn_test import ROOT
+from cairn_test import ROOT, until
 from operations import ETCD_COMMANDS, MEMBERS, OWN, OWN_CLUSTER, Run, both_setups, covers
 
 MIGRATE = 'how-to/migrate-from-etcd.md'
@@ -111,7 +111,7 @@ def versions(r):
 def return_to_etcd(r, version):
     """Switches all members to the etcd that is installed."""
     inspect, _, *settings, switch, verify, show_version, _ = r.blocks(RETURN, 7)
-    assert f'"etcdcluster":"{version}.0"' in r.run(inspect)
+    until('a new cluster has chosen its version', lambda: f'"etcdcluster":"{version}.0"' in r.run(inspect))
     for name in leader_last(r):
         r.run_all(settings, on=[name])
         r.run(switch, on=[name])

@@ -97,10 +97,12 @@ def test_backlog_above_the_message_limit(t):
     s = Standby(source).start()
     s.stop()
     caller = source.caller()
-    for i in range(150):
+    for i in range(120):
         caller.put(b'%d' % i, b'v' * 1_000_000)
+    s.args += [f'--memory-limit={64 << 20}']
     s.start().assert_equal()
     s.assert_equal()
+    assert s.peak_memory_mib() < 128
 
 
 @pytest.mark.parametrize('version', ['3.5.16', '3.5', '3.6', pytest.param('3.7', marks=pytest.mark.ci)])

@@ -52,7 +52,7 @@ def faults(t, version, history_s, secs, interval_s):
     with CompactingLoad(source, history_s) as load:
         s.start(wait=False).until('the standby follows', lambda: s.status().get('problem') == '', 5 * HANG_S)
         seed_s = time.monotonic() - start
-        assert seed_s > history_s + 5 and source.snapshots() == 1
+        assert seed_s > history_s + 5 and source.snapshots() == 1, [line for line in s.log().splitlines() if '"standby/' in line]
         while time.monotonic() < start + seed_s + secs:
             injected.append(fault := r.choice(['kill', 'cut', 'pause']))
             link.is_cut = fault == 'cut'
@@ -142,3 +142,32 @@ def test_restored_source_behind_the_proxy(t, version, is_noticed):
         assert value_of(s, 'new-4') == '' and value_of(s.restore('latest').start(), 'undone') == '1'
     else:
         until('the backup is distrusted', lambda: 'wrong data' in ''.join(s.ctl('backup', 'check', ok=False)[:2]))
+
+
+def test_restored_source_with_an_old_token_and_other_users(t):
+    source = etcd(t, '3.7')
+    source.ctl('snapshot', 'save', 'old.db')
+    source.ctl('role', 'add', 'undone')
+    source.caller().fill(b'/undone/', 200, batch=1)
+    s = Standby(source).start()
+    s.catch_up()
+    restore_source(source)
+    expect_condition(s, 'standby_stopped')
+    s.ctl('snapshot', 'save', 'rescued.db')
+    s.ctl('standby', 'reseed')
+    s.assert_equal()
+
+
+def test_failed_seed_is_not_repeated_at_once(t):
+    source = etcd(t, '3.7', has_auth=False)
+    source.caller().fill(b'/seeded/', 10_000, b'v' * 3000)
+    source.members[0].relay.rate = MB
+    s = Standby(source).start(wait=False)
+    s.wait_for_log("downloading the source's snapshot")
+    source.cut()
+    assert s.process.wait(HANG_S) == 1
+    source.cut(False)
+    source.members[0].relay.rate = None
+    assert 'the last seed failed' in s.refusal() and source.snapshots() == 1
+    (s.data_dir / 'restore.seed-failed').unlink()
+    s.start().assert_equal()

@@ -276,6 +276,11 @@ static int force_confirm(struct session *s)
         buf_printf(&c->err, "Warning: the standby differs from its source: %.*s\n",
                    TEXT(st->verification->difference));
     }
+    if (st->has_stale_users) {
+        buf_append_cstr(&c->err, "Warning: the standby's users, roles and authentication setting "
+                                 "are out of date, and take effect "
+                                 "again. Repeat the source's recent changes of them at once.\n");
+    }
     if (cli_bool(c->cli, "yes")) {
         return 0;
     }
@@ -421,7 +426,8 @@ const struct cli_cmd ctl_standby_cmds[] = {
      .brief = "Replace the standby's data with a new snapshot of its source",
      .detail =
          "Use it when the standby has stopped following, or differs from its source. The standby "
-         "serves its old data during the download, restarts once, and keeps that data in "
+         "does not follow but serves its old data during the download, restarts once, and keeps "
+         "that data in "
          "member.old-REVISION, in place of earlier such directories. It continues if this command "
          "is interrupted.",
      .example = "  @ standby reseed",

@@ -10,12 +10,15 @@
  */
 #include <inttypes.h>
 
+#include "base/backoff.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "standby/internal.h"
 
 enum { FILE_MODE = 0600, STALL_MS = 60000, WRITE_BYTES = 1 << 20, RECEIVED_BYTES_MAX = 8 << 20 };
 enum { STATUS_INTERVAL_MS = 200, FORECAST_MS = 5000, QUOTA_PERCENT_MAX = 90, ARENA_BYTES = 256 };
+/* Before the download. The watch must not start after the snapshot, and a proxy hides its members. */
+enum { STATUS_ROUNDS = 3 };
 
 /* ---- the job ---- */
 
@@ -198,19 +201,28 @@ static void on_snapshot_done(void *standby, const struct client_status *status)
 static int on_revision(void *standby, int64_t revision, struct buf *body)
 {
     struct standby *s = standby;
-    (void)revision;
+    s->download.watch_rev = revision;
+    s->download.watch_count = 0;
     wire_append_message(&s->download.backlog.received, 1, buf_slice(body));
     on_received(s, &s->download.backlog);
     return 0;
 }
 
-/* If this watch ends early, the source's history may still cover the rest. */
 static void on_watch_response(void *standby, struct slice response)
 {
     struct standby *s = standby;
-    if (standby_source_header(response).cluster_id == s->state.cluster_id &&
-        standby_assembler_add(&s->download.assembler, response, false) != 0) {
-        client_call_cancel(s->download.backlog.call);
+    struct download *d = &s->download;
+    struct wire_watch_resp r = {0};
+    int err = wire_watch_resp_decode(response, NULL, &r);
+    if (err == 0 && r.header.cluster_id == s->state.cluster_id) {
+        err = standby_assembler_add(&d->assembler, response, false);
+    }
+    if (err != 0 || r.canceled) {
+        d->watch_rev = r.compact_revision > 0 && r.compact_revision < BACKUP_REV_MAX
+                           ? r.compact_revision
+                           : d->watch_rev;
+        (void)client_token_renew(d->client);
+        client_call_cancel(d->backlog.call);
     }
 }
 
@@ -231,12 +243,23 @@ static void streams_start(struct standby *s)
         standby_source_start(d->client, SOURCE_SNAPSHOT, NULL,
                              (struct client_call_options){
                                  .on_message = on_chunk, .on_done = on_snapshot_done, .arg = s});
-    if (d->backlog.path != NULL) {
-        d->backlog.call = standby_source_watch(
-            d->client, d->assembler.overlap_rev, WATCH_ALL,
-            (struct client_call_options){
-                .on_message = on_watch_response, .on_done = on_watch_done, .arg = s});
-    }
+    standby_wake(s);
+}
+
+static void watch_start(struct standby *s)
+{
+    struct download *d = &s->download;
+    log_info("watching the source during the download", LOG_I64("revision", d->watch_rev));
+    d->watch_ms = env_mono_ms(s->env) + backoff_ms(++d->watch_count, STANDBY_TICK_MS, STALL_MS);
+    standby_assembler_deinit(&d->assembler);
+    d->assembler = (struct assembler){.overlap_rev = d->watch_rev,
+                                      .bytes_max = STANDBY_REVISION_BYTES_MAX,
+                                      .on_revision = on_revision,
+                                      .arg = s};
+    d->backlog.call = standby_source_watch(
+        d->client, d->watch_rev, WATCH_ALL,
+        (struct client_call_options){
+            .on_message = on_watch_response, .on_done = on_watch_done, .arg = s});
 }
 
 /* ---- the source's health ---- */
@@ -253,8 +276,7 @@ static void status_assess(struct standby *s, const Etcdserverpb__StatusResponse 
         int64_t revision = standby_source_header(buf_slice(&d->status.response)).revision;
         d->total_bytes = d->file_bytes = u64_max(d->file_bytes, file);
         d->used_bytes = u64_max(d->used_bytes, used);
-        d->assembler.overlap_rev =
-            revision < d->assembler.overlap_rev ? revision : d->assembler.overlap_rev;
+        d->watch_rev = revision < d->watch_rev ? revision : d->watch_rev;
     }
     uint64_t elapsed_ms = u64_max(env_mono_ms(s->env) - d->start_ms, FORECAST_MS / 4);
     uint64_t growth = (u64_max(used, d->used_bytes) - d->used_bytes) / elapsed_ms * FORECAST_MS;
@@ -310,10 +332,7 @@ void standby_download_start(struct standby *s, const char *path, bool watches)
     d->snapshot.path =
         path != NULL ? mem_strdup(path) : data_dir_path(s->data_dir, DATA_DIR_SOURCE_COPY);
     d->backlog.path = watches ? data_dir_path(s->data_dir, DATA_DIR_NEW_BACKLOG) : NULL;
-    d->assembler = (struct assembler){.overlap_rev = INT64_MAX,
-                                      .bytes_max = STANDBY_REVISION_BYTES_MAX,
-                                      .on_revision = on_revision,
-                                      .arg = s};
+    d->watch_rev = INT64_MAX;
     standby_wake(s);
 }
 
@@ -330,7 +349,7 @@ static void streams_free(struct download *d)
 static void stage_continue(struct standby *s)
 {
     struct download *d = &s->download;
-    if (d->stage == DOWNLOAD_CHECKING && d->status_count >= s->endpoints.count) {
+    if (d->stage == DOWNLOAD_CHECKING && d->status_count >= STATUS_ROUNDS * s->endpoints.count) {
         job_start(s, DOWNLOAD_CREATING);
     } else if (d->stage == DOWNLOAD_CREATING) {
         d->stage = DOWNLOAD_RECORDING; /* first, so that a crash loop cannot repeat the snapshot */
@@ -363,6 +382,10 @@ void standby_download_tick(struct standby *s)
         receive_end(s, ERR_TIMED_OUT, "the download has made no progress for 60 s");
     } else if (d->stage <= DOWNLOAD_RECEIVING && d->status.call == NULL) {
         status_tick(s);
+    }
+    if (d->stage == DOWNLOAD_RECEIVING && d->backlog.path != NULL && d->backlog.call == NULL &&
+        env_mono_ms(s->env) >= d->watch_ms) {
+        watch_start(s);
     }
     if (!d->job.is_busy) {
         stage_continue(s);

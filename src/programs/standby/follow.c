@@ -27,8 +27,7 @@ enum {
     RETRY_MAX_MS = 64000,
     OUTAGE_MS = 2000,
     REPLAY_BYTES = 128 << 10, /* per step */
-    ENTRIES_MAX = 4096,       /* in flight; the watch pauses at either limit */
-    ENTRY_BYTES_MAX = 64 << 20,
+    ENTRIES_MAX = 4096,       /* in flight; the watch then pauses */
     STALL_MS = 10000, /* doubles with each stall, because etcd is silent while it reads history */
     STALL_MAX_MS = 640000,
 };
@@ -95,9 +94,10 @@ void standby_follow_end(struct standby *s)
 
 /* ---- proposals ---- */
 
-static void backpressure_update(struct follow *f)
+static void backpressure_update(struct standby *s)
 {
-    bool is_full = f->entry_count >= ENTRIES_MAX || f->entry_bytes >= ENTRY_BYTES_MAX;
+    struct follow *f = &s->follow;
+    bool is_full = f->entry_count >= ENTRIES_MAX || f->entry_bytes >= s->response_bytes_max / 2;
     if (f->stage == FOLLOW_WATCHING && is_full != f->is_paused) {
         f->is_paused = is_full;
         (is_full ? client_call_pause : client_call_resume)(f->call);
@@ -124,7 +124,7 @@ static void on_applied(struct core_request *r)
         standby_wake(s);
     }
     standby_poll_applied(s);
-    backpressure_update(&s->follow);
+    backpressure_update(s);
 }
 
 /* Takes over the memory of `body`. */
@@ -245,7 +245,7 @@ static void on_watch_response(void *arg, struct slice response)
     } else if (err != 0) {
         standby_follow_retry(s, "cannot use the source's events: %s", err_text(err));
     }
-    backpressure_update(f);
+    backpressure_update(s);
 }
 
 static void on_watch_done(void *arg, const struct client_status *status)

@@ -157,6 +157,7 @@ struct poll {
     struct source_read own, for_backup, for_clients;
     uint64_t read_ms;    /* start of the last read */
     uint64_t current_ms; /* start of the last read whose revision the standby has; 0: none */
+    uint64_t login_ms;   /* earliest login after a timeout */
     int64_t source_rev;  /* from the last response */
     uint64_t source_ms;  /* start of that read */
     /* A read that ended before the standby had its revision. It still measures the lag. */
@@ -197,6 +198,9 @@ struct download {
     struct client *client; /* has its own connections, so that the streams delay no other call */
     struct download_stream snapshot, backlog;
     struct assembler assembler;
+    int64_t watch_rev; /* where the next watch starts, not before watch_ms */
+    uint64_t watch_ms;
+    unsigned watch_count;        /* since the last revision */
     uint64_t bytes, total_bytes; /* of the snapshot: received, and expected */
     uint64_t start_ms, progress_ms;
     struct source_call status;
@@ -341,6 +345,7 @@ struct standby {
     struct strv endpoints;
     char *user, *password;
     const struct net_tls_factory *tls;
+    size_t response_bytes_max;   /* of the source; a larger backlog arrives in fragments */
     int64_t snapshot_interval_s; /* 0: snapshots only on a command */
     struct backup_upstream upstream;
     struct service_standby service;

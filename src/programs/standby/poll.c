@@ -12,6 +12,7 @@ enum {
     READ_INTERVAL_MS = 1500, /* longer than the backup's, whose reads then suffice */
     READ_MS = 3000, /* for the response and the wait; the uploader counts as stalled after 4 s */
     COMPACTION_INTERVAL_MS = 10000,
+    LOGIN_INTERVAL_MS = 15000,
 };
 
 /* ---- the source's revision ---- */
@@ -71,6 +72,11 @@ static void on_read_done(void *arg, const struct client_status *status)
     r->call = NULL;
     r->end_ms = env_mono_ms(s->env);
     s->poll.failure[0] = '\0';
+    /* A restored etcd does not reject an old simple token, but waits for its Raft index. */
+    if (status->code == GRPC_DEADLINE_EXCEEDED && r->end_ms >= s->poll.login_ms) {
+        s->poll.login_ms = r->end_ms + LOGIN_INTERVAL_MS;
+        (void)client_token_renew(s->client);
+    }
     if (standby_source_error(status) != 0) {
         standby_source_failure(s, status, s->poll.failure);
         read_end(r, false);

@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "standby/internal.h"
 
-enum { PAUSE_MS = 5, PROGRESS_MS = 1000, PROGRESS_LOG_MS = 10000 };
+enum { PAUSE_MS = 5, PROGRESS_MS = 1000, PROGRESS_LOG_MS = 10000, RETRY_S = 300, FILE_MODE = 0600 };
 
 /* Earlier releases can drop a delete event at a compaction revision (etcd issue 18089). */
 static const struct semver VERSION_MIN = {3, 5, 16};
@@ -174,15 +174,42 @@ static int directory_create(struct seed *d)
     return err;
 }
 
+/* A supervisor restarts a failed seed at once, and each attempt costs the source a snapshot. */
+static int retry_check(const struct seed *d, const char *mark)
+{
+    const struct standby *s = d->standby;
+    struct env_stat stat = {0};
+    int64_t pause_s = s->snapshot_interval_s > 0 && s->snapshot_interval_s < RETRY_S
+                          ? s->snapshot_interval_s
+                          : RETRY_S;
+    int64_t age_s = s->env->disk->ops->stat(s->env->disk, mark, &stat) != 0
+                        ? -1
+                        : (standby_wall_ms(s) - stat.mtime_ms) / 1000;
+    if (age_s < 0 || age_s >= pause_s) {
+        (void)s->env->disk->ops->unlink(s->env->disk, mark);
+        return 0;
+    }
+    buf_printf(d->error,
+               "the last seed failed; %s has the cause. Try again in %" PRId64
+               " s, or remove that file",
+               mark, pause_s - age_s);
+    return ERR_LIMIT;
+}
+
 int standby_seed(struct standby *s, const struct standby_options *o, struct buf *error)
 {
     struct seed d = {.standby = s, .options = o, .logged_ms = env_mono_ms(s->env), .error = error};
-    int err = source_inspect(&d);
+    char *mark = env_path_join(s->data_dir, DATA_DIR_RESTORE_PREFIX "seed-failed");
+    int err = retry_check(&d, mark);
+    err = err != 0 ? err : source_inspect(&d);
     err = err != 0 ? err : directory_create(&d);
     if (err == 0) {
         log_info("seeded the standby", LOG_HEX("source-cluster-id", s->state.cluster_id),
                  LOG_U64("bytes", s->download.bytes));
+    } else if (s->download.bytes > 0) {
+        (void)env_write_file(s->env->disk, mark, buf_slice(error), FILE_MODE);
     }
+    mem_free(mark);
     standby_source_request_end(&d.call);
     return err;
 }

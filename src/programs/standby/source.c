@@ -12,6 +12,7 @@
 enum { PING_TIMEOUT_MS = 5000, DENIED_PAUSE_MS = 1000, DENIED_PAUSE_MAX_MS = 64000 };
 /* A source that waits for our snapshot must be released before its clients' requests time out. */
 enum { STATUS_MS = 4000, LIST_MS = 30000, HASH_MS = 3600000, ARENA_BYTES = 256 };
+enum { MEMORY_DIVISOR = 8, RESPONSE_BYTES_MIN = 16 << 20 };
 
 /* The lowest key. As a range end, it selects all keys. */
 #define FIRST_KEY wire_pb_bytes(slice_make("", 1))
@@ -47,7 +48,7 @@ static int client_make(const struct standby *s, size_t first, size_t count, stru
                                      .endpoint_count = count,
                                      .ping_interval_ms = CLIENT_PING_MIN_MS,
                                      .ping_timeout_ms = PING_TIMEOUT_MS,
-                                     .recv_bytes_max = STANDBY_REVISION_BYTES_MAX,
+                                     .recv_bytes_max = s->response_bytes_max,
                                      .user_agent = "cairn-standby",
                                      .tls = s->tls};
     int err = client_create(&conf, out);
@@ -67,6 +68,9 @@ int standby_source_open(struct standby *s, const struct standby_options *o, stru
                                            .server_name = "",
                                            .is_insecure = true};
     strv_split(&s->endpoints, buf_cstr(&s->state.source), ',');
+    uint64_t share =
+        s->member->memory_max == 0 ? UINT64_MAX : s->member->memory_max / MEMORY_DIVISOR;
+    s->response_bytes_max = u64_min(u64_max(share, RESPONSE_BYTES_MIN), STANDBY_REVISION_BYTES_MAX);
     s->user = mem_strdup(o->user);
     s->password = mem_strdup(o->password);
     int err = client_tls_open(o->tls, s->env, &tls, &s->tls, error);

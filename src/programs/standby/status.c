@@ -252,6 +252,7 @@ static void standby_status_append(const struct standby *s, Cairnpb__StandbyStatu
     status.verification = &verification;
     *(standby_replace_is_promoting(s) ? &status.promotion->stage : &status.reseed_stage) =
         wire_pb_bytes(buf_slice(&stage));
+    status.has_stale_users = s->state.has_stale_users;
     status.reseed_failure = text_of(s->replace.failure);
     status.cluster_id = core_cluster_id(driver_core(s->driver));
     status.promotion->failure = text_of(s->replace.promotion_failure);

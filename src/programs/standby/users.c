@@ -60,7 +60,10 @@ static void on_status(struct standby *s, const Etcdserverpb__AuthStatusResponse 
         users_end(s, NULL);
     } else if (standby_follow_is_off(s) || u->has_downloaded ||
                !(u->copy.is_forced || standby_download_is_allowed(s))) {
-        users_end(s, "they have changed on the source; `cairnctl standby verify` copies them");
+        users_end(s,
+                  standby_follow_is_off(s)
+                      ? "they have changed on the source"
+                      : "they have changed on the source; `cairnctl standby verify` copies them");
     } else {
         standby_reason(u->copy.problem, "%s",
                        is_same ? "" : "they have changed, and are being copied");
@@ -120,8 +123,10 @@ static void on_read(struct standby *s)
 void standby_users_tick(struct standby *s)
 {
     struct users *u = &s->users;
-    /* A standby that waits for a reseed still serves its old data. */
-    bool may_ask = s->follow.is_verified || (standby_follow_is_off(s) && s->client != NULL);
+    /* A standby that waits for a reseed still serves its old data. A restored source's users
+     * say nothing about that data. */
+    bool may_ask =
+        s->follow.is_verified || (standby_follow_is_off(s) && s->follow.stage != FOLLOW_ENDED);
     if (u->stage == USERS_IDLE && may_ask && standby_copy_begin(s, &u->copy, INTERVAL_MS)) {
         check_start(s);
     } else if (u->stage == USERS_CHECKING && u->status.call == NULL) {
