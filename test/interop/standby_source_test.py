@@ -168,6 +168,8 @@ def test_failed_seed_is_not_repeated_at_once(t):
     assert s.process.wait(HANG_S) == 1
     source.cut(False)
     source.members[0].relay.rate = None
-    assert 'the last seed failed' in s.refusal() and source.snapshots() == 1
+    s.start(wait=False).wait_for_log('the last seed failed')
+    time.sleep(3)
+    assert source.snapshots() == 1
     (s.data_dir / 'restore.seed-failed').unlink()
-    s.start().assert_equal()
+    s.wait_ready().assert_equal()

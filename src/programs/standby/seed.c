@@ -175,33 +175,34 @@ static int directory_create(struct seed *d)
 }
 
 /* A supervisor restarts a failed seed at once, and each attempt costs the source a snapshot. */
-static int retry_check(const struct seed *d, const char *mark)
+static void retry_await(const struct seed *d, const char *mark)
 {
     const struct standby *s = d->standby;
     struct env_stat stat = {0};
     int64_t pause_s = s->snapshot_interval_s > 0 && s->snapshot_interval_s < RETRY_S
                           ? s->snapshot_interval_s
                           : RETRY_S;
-    int64_t age_s = s->env->disk->ops->stat(s->env->disk, mark, &stat) != 0
-                        ? -1
-                        : (standby_wall_ms(s) - stat.mtime_ms) / 1000;
-    if (age_s < 0 || age_s >= pause_s) {
-        (void)s->env->disk->ops->unlink(s->env->disk, mark);
-        return 0;
+    (void)s->env->disk->ops->stat(s->env->disk, mark, &stat);
+    int64_t age_s = (standby_wall_ms(s) - stat.mtime_ms) / 1000;
+    age_s = age_s > 0 ? age_s : 0;
+    for (int64_t n = age_s; n < pause_s && env_exists(s->env->disk, mark); n++) {
+        if (n == age_s) {
+            log_warn("the last seed failed, so the next one waits. This file has the cause; remove "
+                     "it to start now",
+                     LOG_STR("path", mark), LOG_I64("wait-seconds", pause_s - age_s));
+        }
+        d->options->on_status(NULL, "waiting after a failed seed; see the log");
+        d->options->wait.pause(d->options->wait.arg, 1000);
     }
-    buf_printf(d->error,
-               "the last seed failed; %s has the cause. Try again in %" PRId64
-               " s, or remove that file",
-               mark, pause_s - age_s);
-    return ERR_LIMIT;
+    (void)s->env->disk->ops->unlink(s->env->disk, mark);
 }
 
 int standby_seed(struct standby *s, const struct standby_options *o, struct buf *error)
 {
     struct seed d = {.standby = s, .options = o, .logged_ms = env_mono_ms(s->env), .error = error};
     char *mark = env_path_join(s->data_dir, DATA_DIR_RESTORE_PREFIX "seed-failed");
-    int err = retry_check(&d, mark);
-    err = err != 0 ? err : source_inspect(&d);
+    retry_await(&d, mark);
+    int err = source_inspect(&d);
     err = err != 0 ? err : directory_create(&d);
     if (err == 0) {
         log_info("seeded the standby", LOG_HEX("source-cluster-id", s->state.cluster_id),
