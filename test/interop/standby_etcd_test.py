@@ -115,7 +115,8 @@ def test_resumes_at_a_compacted_revision(t, version):
         source.ctl('compaction', str(s.catch_up()), '--physical')
         s.kill()
         s.start().catch_up()
-    source.ctl('compaction', str(source.json('put', 'a', '1')['header']['revision']))
+    source.ctl('put', 'a', '1')
+    source.ctl('compaction', str(s.catch_up()))  # an earlier compaction would cancel a watch that etcd has not synced yet
     s.assert_equal()
 
 
