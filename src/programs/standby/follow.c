@@ -20,6 +20,7 @@
 #include <inttypes.h>
 
 #include "base/backoff.h"
+#include "base/log.h"
 #include "standby/internal.h"
 
 enum {
@@ -317,7 +318,7 @@ static void on_checked(struct standby *s)
 
 /* ---- the revisions that arrived during the download ---- */
 
-/* Returns ERR_END, and removes the file, when nothing is left. */
+/* Returns ERR_END, and removes the file, when nothing is left. A read error removes it too. */
 static int backlog_read(struct standby *s, struct buf *error)
 {
     struct follow *f = &s->follow;
@@ -336,7 +337,7 @@ static int backlog_read(struct standby *s, struct buf *error)
     f->backlog_offset += n;
     if (err != 0 || n == 0 || f->backlog.len > STANDBY_REVISION_BYTES_MAX + 2 * REPLAY_BYTES) {
         (void)env_remove_large(s->env->disk, path);
-        err = ERR_END;
+        err = err != 0 ? err : ERR_END;
     }
     mem_free(path);
     return err;
@@ -360,6 +361,11 @@ static void on_backlog_read(struct standby *s)
         }
     }
     buf_consume(&f->backlog, used);
+    if (f->job.err != 0 && f->job.err != ERR_END) {
+        log_warn("cannot read the revisions that arrived during the download; the source must send "
+                 "them again",
+                 LOG_STR("error", err_text(f->job.err)));
+    }
     f->has_backlog = f->job.err == 0;
     if (f->has_backlog) {
         standby_job_run(s, &f->job, backlog_read);

@@ -205,9 +205,6 @@ static void on_tick(struct env_timer *t)
 
 static int state_load(struct standby *s, struct buf *error)
 {
-    char *leftover = data_dir_path(s->data_dir, DATA_DIR_NEW_BACKLOG);
-    (void)s->env->disk->ops->unlink(s->env->disk, leftover);
-    mem_free(leftover);
     int err = standby_state_load(s->env->disk, s->data_dir, DATA_DIR_STANDBY, &s->state);
     if (err != 0) {
         buf_printf(error,
@@ -303,6 +300,10 @@ int standby_open(const struct standby_options *o, struct node_config *member, st
 
 void standby_start(struct standby *s, struct node *node, void (*on_restart)(void *arg), void *arg)
 {
+    /* Only now is the directory locked, so no other process is writing this file. */
+    char *leftover = data_dir_path(s->data_dir, DATA_DIR_NEW_BACKLOG);
+    (void)s->env->disk->ops->unlink(s->env->disk, leftover);
+    mem_free(leftover);
     s->on_restart = on_restart;
     s->restart_arg = arg;
     s->start_ms = env_mono_ms(s->env);
