@@ -42,7 +42,7 @@ as_owner = $(if $(filter 0,$(shell id -u)),$(shell stat -c 'setpriv --reuid=%u -
 # Two goals must not configure one directory at the same time. Ninja uses all cores.
 .NOTPARALLEL:
 .DEFAULT_GOAL := all
-.PHONY: all with-tests programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-standby sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
+.PHONY: all with-tests programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-standby sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference kube-schema bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
 
 help:
 	@sed -n 's/^### \(.*\)/\n\1/p; s/^## /  /p' Makefile | tail -n +2
@@ -286,6 +286,10 @@ docs:
 docs-serve:
 	@tools/deps.sh docs
 	@exec tools/docs.sh $(BUILD) serve $(ARGS)
+
+## kube-schema    regenerate the table of Kubernetes' fields for `cairnctl get --decode` (needs Go)
+kube-schema:
+	@tools/kube_schema.py
 
 ## docs-reference regenerate docs/reference/ from the tables of flags, commands and metrics
 docs-reference: $(BUILD)/build.ninja

@@ -60,7 +60,7 @@ layers = {
   'member': ['usage', 'health', 'membership', 'apply', 'state_machine', 'core', 'driver', 'peer', 'service',
     'httpapi', 'backup/restore', 'backup/repository', 'backup/recovery', 'backup/uploader', 'integrity', 'autopilot',
     'node', 'startup'],
-  'programs': ['client', 'cli', 'audit', 'tracing', 'standby', 'config', 'certificates', 'server', 'proxy', 'utl', 'ctl', 'main'],
+  'programs': ['client', 'cli', 'kube', 'audit', 'tracing', 'standby', 'config', 'certificates', 'server', 'proxy', 'utl', 'ctl', 'main'],
 }
 inc_paths = ['.', 'include']
 foreach layer, modules : layers

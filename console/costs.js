@@ -58,8 +58,8 @@ export class Costs {
         cell('Requests', `${rate(r.requests)}/s`), cell('Traffic', `${size(r.bytes)}/s`))), 'No recent requests.'));
     busy(this.prefixes, 'Busiest prefixes', 'Prefix', ratesOf(before, now, 'prefixes', (r) => keyText(bytesOf(r.prefix)) || '(digits)'));
     busy(this.clients, 'Busiest clients', 'Client', ratesOf(before, now, 'clients', (r) => clientText(r.client)));
-    const sizes = (now.sizes || []).slice(0, ROWS).map((s) => [keyText(bytesOf(s.prefix)) || '(all keys)', Number(s.keys), Number(s.bytes)]);
-    this.render(this.sizes, sizes, () => table('Largest prefixes', 'Keys and their current values, without history. A row includes the longer prefixes.', ['Prefix', 'Keys', 'Size'],
+    const sizes = (now.sizes || []).slice(0, ROWS).map((s) => [keyText(bytesOf(s.prefix)) || '(all keys)', Number(s.keys), Number(s.stored_bytes)]);
+    this.render(this.sizes, sizes, () => table('Largest prefixes', 'Keys and their values, with history. A row includes the longer prefixes.', ['Prefix', 'Keys', 'Size'],
       sizes.map(([p, keys, bytes]) => el('tr', {}, name(p), cell('Keys', count(keys)), cell('Size', size(bytes)))), 'No keys.'));
     this.drawSlow(now.slowest || []);
   }

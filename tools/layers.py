@@ -18,13 +18,13 @@ LAYERS = {
                'peer': 10, 'service': 11, 'httpapi': 12, 'integrity': 12, 'autopilot': 12, 'node': 13,
                'backup/restore': 6, 'backup/repository': 7, 'backup/recovery': 12, 'backup/uploader': 12,
                'startup': 14},
-    'programs': {'client': 5, 'cli': 5, 'audit': 13, 'tracing': 12, 'standby': 14, 'config': 14, 'certificates': 15,
+    'programs': {'client': 5, 'cli': 5, 'kube': 5, 'audit': 13, 'tracing': 12, 'standby': 14, 'config': 14, 'certificates': 15,
                  'server': 16, 'proxy': 17, 'utl': 16, 'ctl': 17, 'main': 18},
 }
 RANK = {module: rank for modules in LAYERS.values() for module, rank in modules.items()}
 LAYER_OF = {module: i for i, modules in enumerate(LAYERS.values()) for module in modules}
 # Modules that may include only the listed modules.
-ONLY = {'raft': {'base'}, 'replica': {'base', 'raft'}, 'base': set(), 'metrics': {'base'}, 'wire': {'base'}}
+ONLY = {'raft': {'base'}, 'replica': {'base', 'raft'}, 'base': set(), 'metrics': {'base'}, 'wire': {'base'}, 'kube': {'base'}}
 # Modules that must not include the listed modules. The state machine receives an index, a term and bytes, and does not
 # depend on their source.
 NEVER = {'state_machine': {'replica', 'wal', 'snap', 'raft'},

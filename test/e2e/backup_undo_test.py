@@ -78,8 +78,8 @@ def test_undelete_a_namespace(t):
     out = s.ctl(*args)[0]
     assert summary_counts(out) == [7, 0, 0, 0] and 'nothing was changed' in out, out
     assert state(s) == after
-    # the namespace comes first, or Kubernetes would garbage-collect its objects again
-    assert out.index(ns) < out.index('/registry/pods/prod/p1'), out
+    # the namespace comes last, because controllers can create nothing in it until then
+    assert out.rindex(ns) > out.index('/registry/pods/prod/p1'), out
     assert '7 applied' in s.ctl(*args, '--apply')[0]
     assert len(before - state(s)) == 1  # x of production
     assert summary_counts(s.ctl(*args)[0]) == [0, 0, 0, 7]
@@ -95,6 +95,48 @@ def test_undelete_a_namespace(t):
     assert err[2] != 0 and 'Kubernetes encrypts the values' in err[1], err
     assert '1 applied' in s.ctl('backup', 'undelete', url, '--to', str(encrypted), '--prefix', 'sealed', '--apply')[0]
     assert not (t.dir / 'backup-undo.tmp').exists()
+
+
+def put_object(s, path, owner=None, **fields):
+    """Stores an object whose UID is its name."""
+    metadata = {'uid': path.split('/')[-1], 'ownerReferences': [{'uid': owner}] * bool(owner)}
+    put(s, f'/registry/{path}', json.dumps({'metadata': metadata, **fields}))
+
+
+def test_order_and_losses_of_a_namespace(t):
+    s, _ = start_with_backup(t)
+    order = ['example.com/widgets/prod/w', 'statefulsets/prod/db', 'persistentvolumeclaims/prod/data', 'namespaces/prod']
+    put_object(s, order[3])
+    put_object(s, order[2], 'db', kind='PersistentVolumeClaim', spec={'volumeName': 'v1'})
+    put_object(s, order[1])
+    put_object(s, order[0], 'tenant')
+    put_object(s, 'services/specs/prod/web', spec={'ports': [{'nodePort': 30080}]})
+    for other in ('example.com/prod/cluster-scoped', 'pods/other/prod', 'pods/production/x'):
+        put_object(s, other)
+    undelete = ['backup', 'undelete', '--namespace=prod']
+    assert 'was not deleted' in s.ctl(*undelete, ok=False)[1]
+    put(s, '/registry/namespaces/prod', kube_object('prod', True))
+    assert 'still terminating' in s.ctl(*undelete, ok=False)[1]
+    s.ctl('del', '/registry/', '--prefix')
+    put_object(s, 'services/specs/other/new', spec={'ports': [{'nodePort': 30080}]})
+    out, err, rc = s.ctl(*undelete, '--apply', ok=False)
+    for text in ('1       0       0  PersistentVolumeClaim\n', 'its volume v1 was deleted', 'its owner tenant was not found',
+                 'CustomResourceDefinition widgets.example.com', 'other/new now has its address or node port 30080', '4 applied'):
+        assert text in out, out
+    assert rc == 1 and '1 of the objects above' in err, err
+    written = {kv['mod_revision']: base64.b64decode(kv['key']).decode() for kv in s.json('get', '/', '--prefix')['kvs']}
+    assert [written[revision] for revision in sorted(written)][1:] == [f'/registry/{path}' for path in order]
+
+
+@pytest.mark.parametrize('command', (['undelete', '--prefix=/registry/'], ['rollback']))
+def test_encrypted_objects_need_stopped_controllers(t, command):
+    s, url = start_with_backup(t)
+    for name in 'ab':
+        revision = put(s, f'/registry/pods/prod/{name}', 'k8s:enc:aescbc:v1:key1:xyz')
+    wait_for_revision(t, url, s.json('del', '/registry/', '--prefix')['header']['revision'])
+    args = ['backup', *command, f'--to={revision}', '--apply']
+    assert 'Stop kube-controller-manager' in s.ctl(*args, ok=False)[1] and not state(s)
+    assert '2 applied' in s.ctl(*args, '--controllers-stopped')[0]
 
 
 def test_undelete_a_prefix(t):

@@ -23,7 +23,7 @@ OTHER_METHODS = [KV + 'RangeStream', KV + 'Compact', LOCK + 'Lock', LOCK + 'Unlo
                  *(ELECTION + m for m in ('Campaign', 'Leader', 'Observe', 'Proclaim', 'Resign')),
                  *(MAINTENANCE + m for m in ('Hash', 'HashKV', 'Snapshot', 'Defragment', 'Alarm')),
                  *(AUTH + m for m in ('AuthStatus', 'AuthDisable', 'UserList', 'UserGet', 'RoleGet', 'UserAdd')),
-                 '/cairnpb.Space/Prefixes', '/cairnpb.Top/Look']
+                 '/cairnpb.Top/Look']
 
 
 def start_pair(t, *args):

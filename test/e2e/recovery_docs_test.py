@@ -69,7 +69,7 @@ def enable_backup(r):
 # ---- the cluster of `cairnctl install` ----
 
 def undelete(r):
-    find, preview_prefix, apply_prefix, preview, apply, history, preview_key, apply_key = r.blocks(UNDELETE, 10)[:8]
+    preview, apply, find, preview_prefix, apply_prefix, changes, sizes, history, preview_key, apply_key = r.blocks(UNDELETE, 12)[:10]
     r.admin('for name in a b c; do cairnctl put /registry/secrets/prod/$name old; done')
     r.admin('cairnctl put /registry/secrets/prod/a new')
     before = contents(r)
@@ -84,12 +84,13 @@ def undelete(r):
     r.admin("""cairnctl put /registry/namespaces/prod '{"metadata":{"deletionTimestamp":"2026-12-19T22:44:03Z"}}'
                cairnctl del /registry/pods/prod/ --prefix; cairnctl del /registry/namespaces/prod""")
     damaged = contents(r)
-    assert '/registry/pods/prod/5' in r.run(preview) and contents(r) == damaged
+    assert ' to add, 0 to revert' in r.run(preview) and contents(r) == damaged
     r.run(apply)
     assert contents(r) == before
 
     r.admin(f'cairnctl put {SETTINGS_KEY} bad')
     assert f'revision {r.revision()},' in r.run(history)
+    assert '\n+ bad\n' in r.run(changes) and 'LARGEST NAMESPACES' in r.run(sizes)
     assert SETTINGS_KEY in r.run(with_target(preview_key, good_revision)) and contents(r) != before
     r.run(with_target(apply_key, good_revision))
     assert contents(r) == before

@@ -7,7 +7,7 @@ if get_option('fuzz')
     'bolt_open': [bolt_dep, sim_dep], 'bolt_page': [bolt_dep],
     'ctl_config': [ctl_dep], 'ctl_doctor_etcd': [ctl_dep], 'ctl_txn': [ctl_pure_dep], 'ctl_watch': [ctl_pure_dep],
     'gateway_json': [httpapi_json_dep],
-    'gocompat': [base_dep], 'kube': [utl_dep], 'grpc_frame': [grpc_dep], 'hpack': [http_dep], 'http1': [http_dep],
+    'gocompat': [base_dep], 'kube': [kube_dep], 'grpc_frame': [grpc_dep], 'hpack': [http_dep], 'http1': [http_dep],
     'hpack_diff': [http_dep, nghttp2_dep], 'http2_diff': [http_dep, nghttp2_dep],
     'http2_client': [http_dep], 'http2_server': [grpc_dep], 'member_json': [membership_dep, schema_dep, backend_dep],
     'join': [autopilot_dep],

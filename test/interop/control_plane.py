@@ -77,6 +77,16 @@ class ApiServer:
     def log(self):
         return self.log_path.read_text(errors='replace')
 
+    def kubeconfig(self):
+        """Writes a kubeconfig file, and returns its path."""
+        config = self.log_path.with_name('kubeconfig')
+        config.exists() or config.write_text(json.dumps({
+            'apiVersion': 'v1', 'kind': 'Config', 'current-context': 'c',
+            'clusters': [{'name': 'c', 'cluster': {'server': self.url, 'insecure-skip-tls-verify': True}}],
+            'users': [{'name': 'u', 'user': {'token': TOKEN}}],
+            'contexts': [{'name': 'c', 'context': {'cluster': 'c', 'user': 'u'}}]}))
+        return config
+
     def connection(self):
         return http.client.HTTPSConnection('127.0.0.1', self.port, timeout=HANG_S,
                                            context=ssl._create_unverified_context())
@@ -141,22 +151,20 @@ class Kubelets(Client):
 
 
 class ControllerManager:
-    """A kube-controller-manager that runs the Deployment and ReplicaSet controllers."""
+    """A kube-controller-manager that runs these controllers."""
 
-    def __init__(self, api):
+    def __init__(self, api, controllers='deployment-controller,replicaset-controller', elects=False):
         program = apiserver_program(api.t).with_name('kube-controller-manager')
         if not program.exists():
             raise Skip(f'missing program: {program}')
-        config = api.t.dir / 'controllers.json'
-        config.write_text(json.dumps({
-            'apiVersion': 'v1', 'kind': 'Config', 'current-context': 'c',
-            'clusters': [{'name': 'c', 'cluster': {'server': api.url, 'insecure-skip-tls-verify': True}}],
-            'users': [{'name': 'u', 'user': {'token': TOKEN}}],
-            'contexts': [{'name': 'c', 'context': {'cluster': 'c', 'user': 'u'}}]}))
         with open(api.t.dir / 'controllers.log', 'ab') as log:
             self.process = subprocess.Popen(
-                [program, '--kubeconfig', config, '--controllers', 'deployment-controller,replicaset-controller',
-                 '--leader-elect=false', '--secure-port=0', '--kube-api-qps=2000', '--kube-api-burst=4000',
+                [program, '--kubeconfig', api.kubeconfig(), '--controllers', controllers,
+                 f'--leader-elect={elects}', '--secure-port=0', '--kube-api-qps=2000', '--kube-api-burst=4000',
                  '--concurrent-deployment-syncs=20', '--concurrent-replicaset-syncs=20'],
                 stdout=log, stderr=log, cwd=api.t.dir)
         api.t.processes.append(self.process)
+
+    def stop(self):
+        self.process.kill()
+        self.process.wait()

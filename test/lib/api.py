@@ -5,7 +5,7 @@
 import subprocess
 import types
 
-from google.protobuf import descriptor_pb2, empty_pb2, message_factory
+from google.protobuf import descriptor_pb2, message_factory
 
 from cairn_test import ROOT
 
@@ -20,7 +20,7 @@ pb = types.SimpleNamespace(**{name.rpartition('.')[2]: cls for name, cls in _cla
 # path: (request class, response class, whether the server streams)
 METHODS = {f'/{file.package}.{service.name}/{m.name}': (_classes[m.input_type[1:]], _classes[m.output_type[1:]], m.server_streaming)
            for file in _files for service in file.service for m in service.method}
-METHODS['/cairnpb.Space/Prefixes'] = empty_pb2.Empty, empty_pb2.Empty, False  # it has no .proto file
+
 
 
 def encode(message):

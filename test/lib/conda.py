@@ -30,3 +30,8 @@ def kubernetes(build):
     """Returns the directory of kube-apiserver, kube-controller-manager, kubeadm and the kubelet."""
     return install(build, f'kubernetes-{KUBERNETES_VERSION}',
                    f'kubernetes-server={KUBERNETES_VERSION}', f'kubernetes-node={KUBERNETES_VERSION}')
+
+
+def kubernetes_tools(build):
+    """Returns the directory of helm and kubectl."""
+    return install(build, 'helm', 'kubernetes-helm', f'kubernetes-client={KUBERNETES_VERSION}')

@@ -24,7 +24,7 @@ COREFILE = '. {\n kubernetes cluster.local {\n  kubeconfig %s c\n }\n cache 30\n
 
 def helm_programs(t):
     """Returns the directory of helm and kubectl."""
-    return conda.install(t.build, 'helm', 'kubernetes-helm', f'kubernetes-client={conda.KUBERNETES_VERSION}')
+    return conda.kubernetes_tools(t.build)
 
 
 def volume(i):

@@ -147,15 +147,10 @@ uint64_t core_key_count(struct core *c)
     return mvcc_key_count(core_store(c));
 }
 
-uint64_t core_live_bytes(struct core *c)
+size_t core_largest(struct core *c, enum mvcc_grouping by, struct buf *storage,
+                    struct mvcc_usage *out, size_t max)
 {
-    return mvcc_live_bytes(core_store(c));
-}
-
-size_t core_largest_prefixes(struct core *c, struct buf *storage, struct mvcc_prefix *out,
-                             size_t max)
-{
-    return mvcc_largest_prefixes(core_store(c), storage, out, max);
+    return mvcc_largest(core_store(c), by, storage, out, max);
 }
 
 const struct mvcc_counts *core_op_counts(struct core *c)

@@ -90,12 +90,10 @@ struct mvcc_txn_cost core_txn_cost(struct core *c, const struct auth_info *info,
 
 /* Returns the number of live keys. */
 uint64_t core_key_count(struct core *c);
-/* Returns the size of all live keys in bytes, counted as in struct mvcc_prefix. */
-uint64_t core_live_bytes(struct core *c);
 /* Writes up to `max` of the largest key prefixes to `out`, largest first, and returns their number.
- * The results point into `storage`. Takes about 1 ms (mvcc_largest_prefixes). */
-size_t core_largest_prefixes(struct core *c, struct buf *storage, struct mvcc_prefix *out,
-                             size_t max);
+ * The results point into `storage`. Takes about 1 ms (mvcc_largest). */
+size_t core_largest(struct core *c, enum mvcc_grouping by, struct buf *storage,
+                    struct mvcc_usage *out, size_t max);
 /* Returns the counters of key-value operations; borrowed. */
 const struct mvcc_counts *core_op_counts(struct core *c);
 /* Returns the histogram of granted lease TTLs; borrowed. */

@@ -52,14 +52,14 @@ uint64_t core_time_to_quota_ms(const struct core *c)
 static void format_largest_prefixes(const struct core *c, struct buf *out)
 {
     struct buf texts = BUF_INIT;
-    struct mvcc_prefix largest[TOP_PREFIXES];
-    size_t count =
-        mvcc_largest_prefixes(state_machine_store(c->machine), &texts, largest, TOP_PREFIXES);
+    struct mvcc_usage largest[TOP_PREFIXES];
+    size_t count = mvcc_largest(state_machine_store(c->machine), MVCC_BY_PREFIX, &texts, largest,
+                                TOP_PREFIXES);
     for (size_t i = 0; i < count; i++) {
         buf_append_cstr(out, i == 0 ? "" : ", ");
-        buf_append(out, largest[i].prefix.data, largest[i].prefix.len);
-        buf_append_cstr(out, largest[i].prefix.len == 0 ? "all keys " : " ");
-        gocompat_size(out, largest[i].bytes);
+        buf_append(out, largest[i].name.data, largest[i].name.len);
+        buf_append_cstr(out, largest[i].name.len == 0 ? "all keys " : " ");
+        gocompat_size(out, largest[i].stored_bytes);
         buf_printf(out, " in %llu keys", (unsigned long long)largest[i].keys);
     }
     buf_deinit(&texts);

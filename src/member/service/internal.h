@@ -315,9 +315,6 @@ void standby_read_submit(struct service_call *sc);
 /* Registers cairnpb.Top. */
 void top_register(struct service *s, struct grpc_server *server);
 
-/* Appends up to `max` of the largest key prefixes (mvcc_largest_prefixes) as a repeated field. The
- * format is Prefix in quota.c, and TopSize in api/. */
-void service_append_prefixes(const struct service *s, struct buf *out, uint32_t field, size_t max);
 /* Appends the members as a repeated field. */
 void service_append_members(struct buf *out, uint32_t field, const struct membership *ms);
 /* Reads the last occurrence of a varint field, or 0. Fails if the message is malformed. */

@@ -1,24 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * cairnpb.Space, a Cairn extension for `cairnctl quota`. It reports this member's database usage,
- * changes its quota, and lists the largest key prefixes.
+ * cairnpb.Space, a Cairn extension for `cairnctl quota`. It reports this member's database usage
+ * and changes its quota.
  *
  *     Status   {}          -> State
  *     SetQuota {1: bytes}  -> State     like the flag: 0 is the default, < 0 is unlimited
- *     Prefixes {1: limit}  -> {1: repeated Prefix, 2: total keys, 3: total bytes}
  *
  *     State  = {1: quota (< 0: none), 2: bytes used, 3: file size,
  *               4: ms until full at the last hour's growth rate (0: never),
  *               5: the quota will not survive a restart, 6: out of space}
- *     Prefix = {1: "/registry/events/", 2: keys, 3: bytes}     see mvcc_largest_prefixes
- *
- * A limit of 0 means 10. Prefixes requires the root role, because it reveals key names.
  */
 #include "service/internal.h"
-
-enum { PREFIXES_DEFAULT = 10 };
-
-/* ---- quota ---- */
 
 static void respond(struct grpc_call *call, bool is_persisted)
 {
@@ -68,47 +60,9 @@ static void quota_on_message(struct grpc_call *call, struct slice msg)
     }
 }
 
-/* ---- largest prefixes ---- */
-
-void service_append_prefixes(const struct service *s, struct buf *out, uint32_t field, size_t max)
-{
-    struct mvcc_prefix largest[MVCC_PREFIXES_MAX];
-    struct buf texts = BUF_INIT;
-    size_t count = core_largest_prefixes(s->core, &texts, largest, max);
-    for (size_t i = 0; i < count; i++) {
-        struct buf row = BUF_INIT;
-        wire_append_bytes(&row, 1, largest[i].prefix);
-        wire_append_u64(&row, 2, largest[i].keys);
-        wire_append_u64(&row, 3, largest[i].bytes);
-        wire_append_message(out, field, buf_slice(&row));
-        buf_deinit(&row);
-    }
-    buf_deinit(&texts);
-}
-
-static void prefixes_on_message(struct grpc_call *call, struct slice msg)
-{
-    struct service *s = grpc_call_service(call);
-    uint64_t max;
-    int err = service_varint_field(msg, 1, &max);
-    if (err != 0) {
-        service_reject_malformed(call, err);
-        return;
-    }
-    if (!service_authorize(call, SERVICE_ROOT_KEYS)) {
-        return;
-    }
-    struct buf *out = service_scratch(s);
-    service_append_prefixes(s, out, 1, max == 0 ? PREFIXES_DEFAULT : max);
-    wire_append_u64(out, 2, core_key_count(s->core));
-    wire_append_u64(out, 3, core_live_bytes(s->core));
-    grpc_call_finish_unary(call, buf_slice(out));
-}
-
 static const struct grpc_method space_methods[] = {
     SERVICE_UNARY(SPACE_SERVICE, "Status", status_on_message, service_on_cancel),
     SERVICE_UNARY(SPACE_SERVICE, "SetQuota", quota_on_message, service_on_cancel),
-    SERVICE_UNARY(SPACE_SERVICE, "Prefixes", prefixes_on_message, service_on_cancel),
 };
 
 void space_register(struct service *s, struct grpc_server *server)

@@ -66,6 +66,24 @@ static void put_rows(struct buf *out, uint32_t field, const struct sketch *s, en
     }
 }
 
+static void put_largest(const struct service *s, struct buf *out, uint32_t field,
+                        enum mvcc_grouping by, size_t max)
+{
+    struct mvcc_usage largest[MVCC_LARGEST_MAX];
+    struct buf names = BUF_INIT, row = BUF_INIT;
+    size_t count = core_largest(s->core, by, &names, largest, max);
+    for (size_t i = 0; i < count; i++) {
+        buf_clear(&row);
+        wire_append_bytes(&row, 1, largest[i].name);
+        wire_append_u64(&row, 2, largest[i].keys);
+        wire_append_u64(&row, 3, largest[i].bytes);
+        wire_append_u64(&row, 4, largest[i].stored_bytes);
+        wire_append_message(out, field, buf_slice(&row));
+    }
+    buf_deinit(&row);
+    buf_deinit(&names);
+}
+
 static void put_slow(struct service *s, struct buf *out, const struct usage_slow *slow,
                      uint64_t now_ns)
 {
@@ -107,7 +125,9 @@ static void put_response(struct service *s, struct buf *out, size_t sizes)
         }
     }
     if (sizes > 0) {
-        service_append_prefixes(s, out, 10, sizes);
+        put_largest(s, out, 10, MVCC_BY_PREFIX, sizes);
+        put_largest(s, out, 11, MVCC_BY_NAMESPACE, sizes);
+        put_largest(s, out, 12, MVCC_BY_KEY, sizes);
     }
 }
 

@@ -110,9 +110,9 @@ static bool consumes_next_arg(const struct cli_ctx *ctx, struct slice s)
     }
     const struct cli_flag *f;
     if (s.data[1] == '-') {
-        f = cli_flag_find(ctx->path, ctx->depth, slice_skip(s, 2));
+        f = cli_flag_find(ctx->app, ctx->path, ctx->depth, slice_skip(s, 2));
     } else if (s.len == 2) {
-        f = cli_flag_find_short(ctx->path, ctx->depth, (char)s.data[1]);
+        f = cli_flag_find_short(ctx->app, ctx->path, ctx->depth, (char)s.data[1]);
     } else {
         return false;
     }
@@ -338,7 +338,7 @@ static void append_usage_after_error(struct cli_ctx *ctx, struct buf *error)
     }
     struct nearest n = {.typed = ctx->unknown_flag, .distance = CLI_SUGGEST_DISTANCE_MAX + 1};
     if (n.typed.len > 0) {
-        cli_each_flag(ctx->path, ctx->depth, update_nearest_flag, &n);
+        cli_each_flag(ctx->app, ctx->path, ctx->depth, update_nearest_flag, &n);
     }
     if (n.name != NULL) {
         buf_printf(&ctx->err, "  Did you mean --%s?\n", n.name);

@@ -48,6 +48,7 @@ struct cli_flag {
     const char *help;
     bool is_required;
     bool is_hidden;
+    bool is_cairn_only;   /* does not exist under etcd's program names; only for local flags */
     const char *choices;  /* space-separated values for completion; currently unused */
     const char *old_name; /* hidden alias that is accepted with a warning, or NULL */
 };

@@ -61,7 +61,7 @@ static void append_candidates(const struct cmd_walk *p)
             buf_printf(p->out, " %.*s", (int)cli_name_len(sub), sub->use);
         }
     }
-    cli_each_flag(p->path, p->depth, append_flag, p->out);
+    cli_each_flag(p->app, p->path, p->depth, append_flag, p->out);
 }
 
 /* ---- completion scripts ---- */

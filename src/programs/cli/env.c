@@ -80,7 +80,7 @@ const char *cli_env_apply(struct cli_ctx *ctx, const char *const *environ_list,
                           void (*on_unknown)(void *arg, const char *entry), void *arg)
 {
     struct inherited in = {.count = 0};
-    cli_each_flag(ctx->path, ctx->depth, inherited_add, &in);
+    cli_each_flag(ctx->app, ctx->path, ctx->depth, inherited_add, &in);
     for (size_t i = 0; i < in.count; i++) {
         struct buf name = BUF_INIT;
         struct buf reason = BUF_INIT;
@@ -120,7 +120,7 @@ const char *cli_env_apply(struct cli_ctx *ctx, const char *const *environ_list,
 void cli_env_dump(const struct cli_ctx *ctx, struct buf *out)
 {
     struct inherited in = {.count = 0};
-    cli_each_flag(ctx->path, ctx->depth, inherited_add, &in);
+    cli_each_flag(ctx->app, ctx->path, ctx->depth, inherited_add, &in);
     in.count = cli_flags_sort(in.flags, in.count);
     for (size_t i = 0; i < in.count; i++) {
         env_name(ctx->app, in.flags[i]->name, out);

@@ -11,11 +11,14 @@
 const struct cli_flag cli_flag_help = {"help", 'h',   CLI_BOOL, NULL, "help for this command",
                                        false,  false, NULL};
 
-void cli_each_flag(const struct cli_cmd *const *path, size_t depth, cli_flag_fn fn, void *arg)
+void cli_each_flag(const struct cli_app *app, const struct cli_cmd *const *path, size_t depth,
+                   cli_flag_fn fn, void *arg)
 {
     const struct cli_cmd *cmd = path[depth - 1];
     for (const struct cli_flag *f = cmd->flags; f != NULL && f->name != NULL; f++) {
-        fn(arg, f, false);
+        if (!f->is_cairn_only || !app->is_etcd) {
+            fn(arg, f, false);
+        }
     }
     for (size_t i = depth; i > 0; i--) {
         const struct cli_flag *f = path[i - 1]->persistent;
@@ -44,19 +47,20 @@ static void flag_match(void *arg, const struct cli_flag *f, bool is_inherited)
     }
 }
 
-const struct cli_flag *cli_flag_find(const struct cli_cmd *const *path, size_t depth,
-                                     struct slice name)
+const struct cli_flag *cli_flag_find(const struct cli_app *app, const struct cli_cmd *const *path,
+                                     size_t depth, struct slice name)
 {
     struct flag_search s = {.name = name};
-    cli_each_flag(path, depth, flag_match, &s);
+    cli_each_flag(app, path, depth, flag_match, &s);
     return s.found;
 }
 
-const struct cli_flag *cli_flag_find_short(const struct cli_cmd *const *path, size_t depth,
+const struct cli_flag *cli_flag_find_short(const struct cli_app *app,
+                                           const struct cli_cmd *const *path, size_t depth,
                                            char shorthand)
 {
     struct flag_search s = {.shorthand = shorthand};
-    cli_each_flag(path, depth, flag_match, &s);
+    cli_each_flag(app, path, depth, flag_match, &s);
     return s.found;
 }
 
@@ -225,7 +229,7 @@ static void value_add(void *arg, const struct cli_flag *f, bool is_inherited)
 void cli_values_init(struct cli_ctx *ctx)
 {
     ctx->value_count = 0;
-    cli_each_flag(ctx->path, ctx->depth, value_add, ctx);
+    cli_each_flag(ctx->app, ctx->path, ctx->depth, value_add, ctx);
 }
 
 static struct cli_value *value_of(struct cli_ctx *ctx, const struct cli_flag *f)
@@ -315,7 +319,7 @@ static int parse_long(struct cli_ctx *ctx, const struct slice *args, size_t coun
         value = slice_make(equals + 1, name.len - (size_t)(equals - name.data) - 1);
         name.len = (size_t)(equals - name.data);
     }
-    const struct cli_flag *f = cli_flag_find(ctx->path, ctx->depth, name);
+    const struct cli_flag *f = cli_flag_find(ctx->app, ctx->path, ctx->depth, name);
     if (f == NULL) {
         ctx->unknown_flag = name;
         buf_append_cstr(error, "unknown flag: --");
@@ -353,7 +357,7 @@ static int parse_short(struct cli_ctx *ctx, const struct slice *args, size_t cou
     struct slice rest = slice_skip(args[*at], 1);
     while (rest.len > 0) {
         char c = (char)rest.data[0];
-        const struct cli_flag *f = cli_flag_find_short(ctx->path, ctx->depth, c);
+        const struct cli_flag *f = cli_flag_find_short(ctx->app, ctx->path, ctx->depth, c);
         struct slice value;
         size_t used = rest.len;
         if (f == NULL) {

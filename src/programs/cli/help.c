@@ -142,7 +142,7 @@ static struct flag_list flags_of(const struct cli_ctx *ctx, bool is_inherited)
     struct flag_list l = {.is_inherited = is_inherited,
                           .is_root_hidden = ctx->app->is_root_flags_hidden,
                           .root = ctx->app->root};
-    cli_each_flag(ctx->path, ctx->depth, flag_list_add, &l);
+    cli_each_flag(ctx->app, ctx->path, ctx->depth, flag_list_add, &l);
     if (l.is_root_hidden && ctx->depth == 1 && !is_inherited) {
         l.count--; /* also hide the root's --help, which is always last */
     }

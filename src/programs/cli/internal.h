@@ -14,13 +14,15 @@ extern const struct cli_flag cli_flag_help;
 typedef void (*cli_flag_fn)(void *arg, const struct cli_flag *f, bool is_inherited);
 /* Calls `fn` for each flag of the command path[depth - 1]: local ones, persistent ones from the
  * command up to the root, then --help. */
-void cli_each_flag(const struct cli_cmd *const *path, size_t depth, cli_flag_fn fn, void *arg);
+void cli_each_flag(const struct cli_app *app, const struct cli_cmd *const *path, size_t depth,
+                   cli_flag_fn fn, void *arg);
 
 /* Returns the command's flag with this long name, or NULL. */
-const struct cli_flag *cli_flag_find(const struct cli_cmd *const *path, size_t depth,
-                                     struct slice name);
+const struct cli_flag *cli_flag_find(const struct cli_app *app, const struct cli_cmd *const *path,
+                                     size_t depth, struct slice name);
 /* Returns the command's flag with this shorthand, or NULL. */
-const struct cli_flag *cli_flag_find_short(const struct cli_cmd *const *path, size_t depth,
+const struct cli_flag *cli_flag_find_short(const struct cli_app *app,
+                                           const struct cli_cmd *const *path, size_t depth,
                                            char shorthand);
 
 /* Fills `ctx->values` with the defaults of the command's flags. */

@@ -5,6 +5,7 @@
  */
 #include "ctl/backup.h"
 
+#include "ctl/decode.h"
 #include "utl/backup_cmd.h"
 #include "utl/cmds.h"
 #include "utl/utl.h"
@@ -99,6 +100,9 @@ int ctl_run_backup_read(struct cli_ctx *ctx)
     int rc = ctl_backup_prepare(c, row->url_index);
     if (rc != 0) {
         return rc;
+    }
+    if (row->run == utl_run_backup_log && cli_bool(ctx, "diff")) {
+        return ctl_backup_diff(c);
     }
     struct utl u = {.cli = ctx, .env = c->env, .out = c->out, .fail = c->fail};
     ctx->user = &u;

@@ -472,15 +472,11 @@ static const struct cli_cmd upgrade_cmds[] = {
 };
 
 /* Split so that tools that scan the source do not see a comment start in the string. */
-#define PROD_ARGS                                                                                  \
-    "--before-delete /registry/namespaces/prod --match '/registry/"                                \
-    "*/prod/"                                                                                      \
-    "*'"
 #define UNDELETE_EXAMPLE                                                                           \
     "# Show what would be restored after the Kubernetes namespace prod was deleted\n"              \
-    "@ backup undelete " PROD_ARGS "\n"                                                            \
+    "@ backup undelete --namespace prod\n"                                                         \
     "# Restore it\n"                                                                               \
-    "@ backup undelete " PROD_ARGS " --apply\n"                                                    \
+    "@ backup undelete --namespace prod --apply\n"                                                 \
     "# Undo `del /registry/secrets/ --prefix`\n"                                                   \
     "@ backup undelete --before-delete /registry/secrets/ --apply\n"                               \
     "# Restore the missing and changed keys of a prefix to their state of 10 minutes ago\n"        \
@@ -507,16 +503,20 @@ static const struct cli_cmd backup_cmds[] = {
                "If the repository is unavailable, it waits for up to one hour.",
      .example = "@ backup wait",
      .run = ctl_run_backup_wait},
-    {.use = "undelete [URL] --before-delete {key or prefix} --match {pattern}",
-     .brief = "Restore deleted or modified keys from the backup",
-     .detail = "Compares the selected keys with a recovery point and lists those that are missing\n"
-               "or different. With --apply, restores the missing keys with ordinary transactions.\n"
-               "It changes an existing key only with --overwrite, and never deletes one. It skips\n"
-               "keys with leases and keys that another client writes concurrently.\n\n"
-               "--before-delete selects the last recovery point before the deletion of a key\n"
-               "began. For a Kubernetes namespace, that is before its objects were deleted. For a\n"
-               "prefix, it is the revision before the newest deletion of any of its keys. If that\n"
-               "followed another within 60 s, the command fails and suggests values for --to.",
+    {.use = "undelete [URL] {--namespace name | --before-delete key | --to target}",
+     .brief = "Restore a deleted Kubernetes namespace or other keys from the backup",
+     .detail =
+         "Compares the selected keys with a recovery point and lists those that are missing\n"
+         "or different. With --apply, restores the missing keys with ordinary transactions.\n"
+         "It changes an existing key only with --overwrite, and never deletes one. It skips\n"
+         "keys with leases and keys that another client writes concurrently.\n\n"
+         "--namespace restores a Kubernetes namespace and its objects with their UIDs, as they\n"
+         "were before the deletion began. Controllers may keep running, unless the dry run\n"
+         "says otherwise.\n\n"
+         "--before-delete selects the last recovery point before the deletion of a key\n"
+         "began. For a Kubernetes namespace, that is before its objects were deleted. For a\n"
+         "prefix, it is the revision before the newest deletion of any of its keys. If that\n"
+         "followed another within 60 s, the command fails and suggests values for --to.",
      .example = UNDELETE_EXAMPLE,
      .flags = ctl_undelete_flags,
      .run = ctl_run_backup_undelete},
@@ -584,13 +584,16 @@ static const struct cli_cmd root_cmds[] = {
      .run = ctl_run_doctor,
      .is_cairn_only = true},
     {.use = "top [options]",
-     .brief = "Show the load by method, client and key prefix, and the slowest requests",
+     .brief = "Show what causes load, what fills the database, and the slowest requests",
      .detail =
          "On a terminal, the display refreshes until you press Ctrl-C. In a pipe or with -w json, "
          "the command prints one interval and exits.\n\n"
          "CPU is the usage of the member's event loop, the single thread that serves all requests, "
          "so the maximum is 100 % per member. Each member counts only the requests that it "
          "received. Use --cluster to sum all members.\n\n"
+         "For the largest prefixes, Kubernetes namespaces and keys, CURRENT is the size of the "
+         "newest values. "
+         "STORED includes the older revisions, which a compaction frees.\n\n"
          "For the slowest requests of the last 10 minutes, the latency is split into stages:\n"
          "  QUEUE   Waiting to enter the Raft log. High if the upload was slow or there was no "
          "leader.\n"

@@ -6,6 +6,7 @@
 
 #include "base/array.h"
 #include "ctl/call.h"
+#include "ctl/decode.h"
 #include "ctl/kv_req.h"
 #include "cli/print_text.h"
 #include "os/os.h"
@@ -147,7 +148,11 @@ int ctl_run_get(struct cli_ctx *ctx)
     wire_range_req_encode(&body, &req);
     rc = cli_bool(ctx, "stream") ? get_stream(c, client, buf_slice(&body), &parts, &raw, &resp)
                                  : get_once(c, client, buf_slice(&body), &raw, &resp);
-    rc = rc != 0 ? rc : get_print(c, buf_slice(&raw), &resp);
+    if (rc == 0) {
+        rc = !c->is_etcd_name && cli_bool(ctx, "decode")
+                 ? ctl_print_decoded(c, &resp, req.range_end.len > 0)
+                 : get_print(c, buf_slice(&raw), &resp);
+    }
     if (rc == 0) {
         hint_if_empty(c, &req, &resp);
     }

@@ -29,6 +29,12 @@ const struct cli_flag ctl_get_flags[] = {
     {"min-mod-rev", 0, CLI_INT64, NULL, "only keys last modified at this revision or later"},
     {"max-mod-rev", 0, CLI_INT64, NULL, "only keys last modified at this revision or earlier"},
     {"stream", 0, CLI_BOOL, NULL, "stream the result in chunks (RangeStream)"},
+    {"decode", 0, CLI_BOOL, NULL, "print Kubernetes objects as YAML, or as JSON with -w json",
+     .is_cairn_only = true},
+    {"show-secrets", 0, CLI_BOOL, NULL, "with --decode, show the data of Secrets",
+     .is_cairn_only = true},
+    {"show-managed-fields", 0, CLI_BOOL, NULL, "with --decode, show metadata.managedFields",
+     .is_cairn_only = true},
     {NULL},
 };
 

@@ -10,7 +10,7 @@
 #include "base/err.h"
 #include "base/error_text.h"
 #include "base/gocompat.h"
-#include "utl/kube.h"
+#include "kube/state.h"
 #include "wire/kv.h"
 
 enum { FOUND = 1 };
@@ -70,8 +70,9 @@ static int fail_not_deleted(struct backup_cmd *b, struct backup_key_query query)
     gocompat_quote(b->error, query.key);
     buf_append_cstr(b->error, " was not deleted in the period that this timeline covers. Run "
                               "`cairnctl backup wait`, and check it with `cairnctl backup log`");
-    buf_append_cstr(b->error,
-                    query.is_prefix ? "" : ". If it is a prefix, pass it to --prefix as well");
+    buf_append_cstr(b->error, query.is_prefix || !cli_is_changed(b->ctx, "before-delete")
+                                  ? ""
+                                  : ". If it is a prefix, pass it to --prefix as well");
     return ERR_NOT_FOUND;
 }
 
@@ -88,7 +89,8 @@ static int find_deletion(struct ctl_recovery_point *s, struct backup_cmd *b, str
     if (err == FOUND) {
         s->revision = v.rev.main - 1;
         backup_time_rfc3339(v.time_s, time);
-        buf_printf(b->out, "the key was deleted at revision %" PRId64 " (%s)\n", v.rev.main, time);
+        gocompat_quote(b->out, key);
+        buf_printf(b->out, " was deleted at revision %" PRId64 " (%s)\n", v.rev.main, time);
         err = 0;
     }
     return err;
@@ -112,10 +114,11 @@ static int find_version_before_deletion(struct ctl_recovery_point *s, struct bac
         enum kube_state state = kube_state_of(r.kv.value);
         int64_t written = r.kv.mod_revision;
         mvcc_offline_release(&r);
-        if (state == KUBE_ENCRYPTED) {
+        if (state >= KUBE_ENCRYPTED) {
             buf_append_cstr(
                 b->error,
-                "cannot determine when the deletion began, because Kubernetes encrypts the values. "
+                "cannot determine when the deletion began, because Kubernetes encrypts the values "
+                "or stores them as CBOR. "
                 "Find an earlier revision with `cairnctl backup log` and pass it to --to");
             return ERR_UNSUPPORTED;
         }
@@ -238,17 +241,31 @@ static int open_before_prefix_delete(struct ctl_recovery_point *s, struct backup
     return open_revision(s, b);
 }
 
+static int directory_open(struct ctl_recovery_point *s, struct backup_cmd *b, const char *dir)
+{
+    *s = (struct ctl_recovery_point){0};
+    int err = tmpdir_open(&s->dir, b->env, dir, b->error);
+    s->file = err == 0 ? tmpdir_path(&s->dir, "point.db") : NULL;
+    b->fetch.overrides.no_auth = true; /* only keys are read, so unknown users do not matter */
+    return err;
+}
+
+int ctl_recovery_point_open_at(struct ctl_recovery_point *s, struct backup_cmd *b, const char *dir,
+                               int64_t revision)
+{
+    int err = directory_open(s, b, dir);
+    s->revision = revision;
+    return err != 0 ? err : open_revision(s, b);
+}
+
 int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b, const char *dir,
                             struct backup_key_query deleted)
 {
     struct backup_point point;
-    *s = (struct ctl_recovery_point){0};
-    int err = tmpdir_open(&s->dir, b->env, dir, b->error);
+    int err = directory_open(s, b, dir);
     if (err != 0) {
         return err;
     }
-    s->file = tmpdir_path(&s->dir, "point.db");
-    b->fetch.overrides.no_auth = true; /* only keys are read, so unknown users do not matter */
     if (deleted.key.len > 0) {
         return deleted.is_prefix ? open_before_prefix_delete(s, b, deleted)
                                  : open_before_delete(s, b, deleted.key);

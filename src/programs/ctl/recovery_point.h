@@ -8,7 +8,7 @@
  *
  * 1. Search the change log backward for the key's newest deletion, at revision D.
  * 2. Restore revision D - 1, with every version since the base backup.
- * 3. Step back through the key's versions while Kubernetes marks it as being deleted (utl/kube).
+ * 3. Step back through the key's versions while Kubernetes marks it as being deleted (kube/state).
  *
  * For a prefix, the point is the revision before the newest deletion of any of its keys. If another
  * deletion came shortly before that, the keys were deleted one by one or several times. Only the user
@@ -39,6 +39,9 @@ struct ctl_recovery_point {
  * several deletions to choose from. */
 MUST_USE int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b,
                                      const char *dir, struct backup_key_query deleted);
+/* Like ctl_recovery_point_open, for a revision of the timeline that `b` has chosen. */
+MUST_USE int ctl_recovery_point_open_at(struct ctl_recovery_point *s, struct backup_cmd *b,
+                                        const char *dir, int64_t revision);
 /* Closes the file and removes the directory. Also required after a failure. */
 void ctl_recovery_point_deinit(struct ctl_recovery_point *s);
 

@@ -277,16 +277,23 @@ static void print_rows(const struct top_rows *rows, const char *last, unsigned c
     }
 }
 
-static void print_sizes(const Cairnpb__TopResponse *r, unsigned columns, size_t max,
-                        struct buf *out)
+static void print_sizes(Cairnpb__TopSize *const *rows, size_t count, const char *title,
+                        unsigned columns, size_t max, struct buf *out)
 {
-    static const char *const names[] = {"KEYS", "SIZE"};
-    put_heading(out, names, ARRAY_LEN(names), "LARGEST PREFIXES");
-    for (size_t i = 0; i < r->n_sizes && i < max; i++) {
+    static const char *const names[] = {"KEYS", "CURRENT", "STORED"};
+    if (count > 0) {
+        put_heading(out, names, ARRAY_LEN(names), title);
+    }
+    for (size_t i = 0; i < count && i < max; i++) {
         struct buf name = BUF_INIT;
-        put_escaped(&name, slice_make(r->sizes[i]->prefix.data, r->sizes[i]->prefix.len));
-        put_count(out, (double)r->sizes[i]->keys);
-        put_size(out, (double)r->sizes[i]->bytes);
+        put_escaped(&name, slice_make(rows[i]->prefix.data, rows[i]->prefix.len));
+        buf_printf(out, "%*" PRIu64, NUMBER_WIDTH, rows[i]->keys);
+        put_size(out, (double)rows[i]->bytes);
+        if (rows[i]->stored_bytes > 0) {
+            put_size(out, (double)rows[i]->stored_bytes);
+        } else {
+            buf_printf(out, "%*s", NUMBER_WIDTH, "?");
+        }
         put_last_column(out, name.len > 0 ? buf_slice(&name) : SLICE_LIT("(all keys)"), columns,
                         ARRAY_LEN(names) * NUMBER_WIDTH);
         buf_deinit(&name);
@@ -332,8 +339,11 @@ void top_print(const struct top *t, unsigned columns, size_t rows, struct buf *o
     print_rows(&t->methods, "METHOD", columns, rows, out);
     print_rows(&t->clients, "CLIENT", columns, rows, out);
     print_rows(&t->prefixes, "PREFIX", columns, rows, out);
-    if (t->sizes != NULL && t->sizes->n_sizes > 0) {
-        print_sizes(t->sizes, columns, rows, out);
+    if (t->sizes != NULL) {
+        print_sizes(t->sizes->sizes, t->sizes->n_sizes, "LARGEST PREFIXES", columns, rows, out);
+        print_sizes(t->sizes->namespaces, t->sizes->n_namespaces, "LARGEST NAMESPACES", columns,
+                    rows, out);
+        print_sizes(t->sizes->keys, t->sizes->n_keys, "LARGEST KEYS", columns, rows, out);
     }
     print_slow(t, columns, rows, out);
 }
@@ -396,17 +406,20 @@ static void json_slow(struct buf *out, const struct top_slow *slow)
     buf_deinit(&key);
 }
 
-static void json_sizes(struct buf *out, const Cairnpb__TopResponse *r)
+static void json_sizes(struct buf *out, const char *table, const char *field,
+                       Cairnpb__TopSize *const *rows, size_t count)
 {
     struct buf name = BUF_INIT;
-    for (size_t i = 0; r != NULL && i < r->n_sizes; i++) {
+    buf_printf(out, ",\"%s\":[", table);
+    for (size_t i = 0; i < count; i++) {
         buf_clear(&name);
-        put_escaped(&name, slice_make(r->sizes[i]->prefix.data, r->sizes[i]->prefix.len));
+        put_escaped(&name, slice_make(rows[i]->prefix.data, rows[i]->prefix.len));
         buf_append_cstr(out, i > 0 ? ",{" : "{");
-        json_field(out, "prefix", buf_slice(&name));
-        buf_printf(out, "\"keys\":%" PRIu64 ",\"bytes\":%" PRIu64 "}", r->sizes[i]->keys,
-                   r->sizes[i]->bytes);
+        json_field(out, field, buf_slice(&name));
+        buf_printf(out, "\"keys\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"stored_bytes\":%" PRIu64 "}",
+                   rows[i]->keys, rows[i]->bytes, rows[i]->stored_bytes);
     }
+    buf_append_byte(out, ']');
     buf_deinit(&name);
 }
 
@@ -423,9 +436,11 @@ void top_print_json(const struct top *t, struct buf *out)
     json_rows(out, "methods", "method", &t->methods);
     json_rows(out, "clients", "client", &t->clients);
     json_rows(out, "prefixes", "prefix", &t->prefixes);
-    buf_append_cstr(out, ",\"largest\":[");
-    json_sizes(out, t->sizes);
-    buf_append_cstr(out, "],\"slowest\":[");
+    const Cairnpb__TopResponse *r = t->sizes != NULL ? t->sizes : &(Cairnpb__TopResponse){0};
+    json_sizes(out, "largest", "prefix", r->sizes, r->n_sizes);
+    json_sizes(out, "largest_namespaces", "namespace", r->namespaces, r->n_namespaces);
+    json_sizes(out, "largest_keys", "key", r->keys, r->n_keys);
+    buf_append_cstr(out, ",\"slowest\":[");
     for (size_t i = 0; i < t->slow_count; i++) {
         buf_append_cstr(out, i > 0 ? "," : "");
         json_slow(out, &t->slow[i]);

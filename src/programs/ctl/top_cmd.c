@@ -15,7 +15,7 @@ enum {
     LARGEST_MAX = 64, /* largest prefixes requested */
     PIPE_ROWS = 10,
     PIPE_COLUMNS = 100,
-    TABLES = 5,
+    TABLES = 7,
     TABLE_LINES = 2, /* lines per table besides its rows */
 };
 

@@ -101,9 +101,12 @@ void undo_compare(struct undo_plan *p, const struct wire_kv *old, const struct w
 static int compare_steps(const void *a, const void *b)
 {
     const struct undo_step *x = a, *y = b;
-    static const int phases[UNDO_KINDS] = {[UNDO_DELETE] = 1, [UNDO_KEEP] = 2};
+    static const int phases[UNDO_KINDS] = {[UNDO_DELETE] = 1, [UNDO_KEEP] = 2, [UNDO_BLOCKED] = 2};
     if (phases[x->kind] != phases[y->kind]) {
         return phases[x->kind] - phases[y->kind];
+    }
+    if (x->stage != y->stage) {
+        return x->stage < y->stage ? -1 : 1;
     }
     if (x->create_rev != y->create_rev) {
         return (x->create_rev < y->create_rev) == (x->kind == UNDO_DELETE) ? 1 : -1;
@@ -120,12 +123,12 @@ void undo_plan_sort(struct undo_plan *p)
 
 size_t undo_plan_writes(const struct undo_plan *p)
 {
-    return p->count - p->kind_counts[UNDO_KEEP];
+    return p->count - p->kind_counts[UNDO_KEEP] - p->kind_counts[UNDO_BLOCKED];
 }
 
 void undo_step_format(const struct undo_step *s, struct buf *out)
 {
-    static const char signs[UNDO_KINDS] = {'+', '~', '-', '!'};
+    static const char signs[UNDO_KINDS] = {'+', '~', '-', '!', '!'};
     struct buf quoted = BUF_INIT;
     gocompat_quote(&quoted, s->key);
     bool is_plain = quoted.len == s->key.len + 2 && memchr(s->key.data, ' ', s->key.len) == NULL;
@@ -133,6 +136,8 @@ void undo_step_format(const struct undo_step *s, struct buf *out)
     buf_append_slice(out, is_plain ? s->key : buf_slice(&quoted));
     if (s->kind == UNDO_KEEP) {
         buf_append_cstr(out, "  skipped: it exists with a different value");
+    } else if (s->kind == UNDO_BLOCKED) {
+        buf_append_cstr(out, "  skipped: another object has its address");
     } else if (s->kind != UNDO_DELETE) {
         buf_printf(out, "  %zu bytes", s->bytes - s->key.len);
     }
@@ -146,7 +151,9 @@ size_t undo_batch_size(const struct undo_step *steps, size_t count)
 {
     size_t n = 0;
     size_t bytes = 0;
-    while (n < count && n < UNDO_TXN_OPS && (n == 0 || bytes + steps[n].bytes <= UNDO_TXN_BYTES)) {
+    while (n < count && n < UNDO_TXN_OPS &&
+           (n == 0 || (steps[0].object == NULL && steps[n].object == NULL &&
+                       bytes + steps[n].bytes <= UNDO_TXN_BYTES))) {
         bytes += steps[n++].bytes;
     }
     return n;
@@ -161,7 +168,7 @@ void undo_txn_encode(const struct undo_step *steps, const struct slice *values, 
     ensure(count <= UNDO_TXN_OPS);
     for (size_t i = 0; i < count; i++) {
         struct slice key = steps[i].key;
-        ensure(steps[i].kind != UNDO_KEEP);
+        ensure(steps[i].kind < UNDO_KEEP);
         compares[i] = (struct wire_compare){.result = WIRE_EQUAL,
                                             .target = WIRE_COMPARE_MOD,
                                             .key = key,

@@ -10,15 +10,16 @@
  *      v     v      unchanged
  *      -     w      delete (only with UNDO_ALL)
  *
- * Steps run in order of creation, so that an owner exists before its dependents. Otherwise
- * Kubernetes would delete them again. Deletions come last, in reverse order. Keys with leases are
+ * Steps run by stage (undo_kube.h), and within a stage in order of creation.
+ * Deletions come last, in reverse order. Keys with leases are
  * skipped: an expired lease cannot be restored, and a live one belongs to the client that renews
  * it.
  *
  * Other clients may write meanwhile, so each transaction compares the mod revisions that were
  * observed. If one differs, nothing is written, and the response identifies the key. An interrupted
  * run can be repeated. A transaction has at most UNDO_TXN_OPS steps and UNDO_TXN_BYTES bytes,
- * except that a larger value is sent alone.
+ * except that a larger value is sent alone. So is a Kubernetes object, because Kubernetes assumes
+ * that no two objects share a revision.
  *
  * Thread: any. Tests: test/unit/ctl/undo_test.c.
  */
@@ -47,15 +48,19 @@ enum undo_scope {
     UNDO_ALL,     /* keys that the old state lacks */
 };
 
-/* UNDO_KEEP only reports a changed key that is out of scope. It is never executed. */
-enum undo_kind { UNDO_ADD, UNDO_CHANGE, UNDO_DELETE, UNDO_KEEP, UNDO_KINDS };
+/* The last two are never executed. UNDO_KEEP reports a changed key that is out of scope, and
+ * UNDO_BLOCKED one that would conflict with another object. */
+enum undo_kind { UNDO_ADD, UNDO_CHANGE, UNDO_DELETE, UNDO_KEEP, UNDO_BLOCKED, UNDO_KINDS };
 
 struct undo_step {
     enum undo_kind kind;
     struct slice key;
-    int64_t create_rev;       /* of the old key, or of the key to delete */
-    int64_t expected_mod_rev; /* in the cluster; 0 if the key does not exist */
-    size_t bytes;             /* key plus value */
+    int64_t create_rev;         /* of the old key, or of the key to delete */
+    int64_t expected_mod_rev;   /* in the cluster; 0 if the key does not exist */
+    size_t bytes;               /* key plus value */
+    struct undo_object *object; /* NULL unless it is a Kubernetes object */
+    unsigned stage;
+    int64_t written_rev; /* set by the caller; 0 until the step is executed */
 };
 
 struct undo_plan {
@@ -76,7 +81,7 @@ void undo_plan_deinit(struct undo_plan *p);
 /* Compares the old and the current version of one key, and adds a step if needed. NULL means that
  * the key does not exist in that state. */
 void undo_compare(struct undo_plan *p, const struct wire_kv *old, const struct wire_kv *current);
-/* Puts the steps in execution order, followed by those of UNDO_KEEP. Call it after the last
+/* Puts the steps in execution order, followed by those that are skipped. Call it after the last
  * undo_compare. */
 void undo_plan_sort(struct undo_plan *p);
 /* Returns the number of steps to execute. They are the first ones of a sorted plan. */

@@ -12,17 +12,30 @@
  */
 #include <inttypes.h>
 
+#include "base/gocompat.h"
+#include "base/kube_key.h"
 #include "ctl/backup.h"
 #include "ctl/range_pager.h"
 #include "ctl/recovery_point.h"
-#include "ctl/undo.h"
-#include "utl/kube.h"
+#include "ctl/undo_kube.h"
+#include "kube/state.h"
 #include "wire/response.h"
 
-enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10, UPLOAD_WAIT_MS = 10000 };
+enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10, UPLOAD_WAIT_MS = 10000, PROGRESS_MS = 5000 };
+
+/* Controllers learn of each kind through its own watch, so they need time to see one stage before
+ * the next begins. Their progress is not visible in the store; restored_check finds what they undid. */
+enum { STAGE_PAUSE_MS = 1500 };
+
+/* The controller manager renews this object every 2 s. */
+#define CONTROLLERS_LEASE "leases/kube-system/kube-controller-manager"
+enum { LEASE_WATCH_MS = 6000, LEASE_POLL_MS = 500 };
 
 #define POINT_FLAGS                                                                                \
     BACKUP_CMD_TIMELINE_FLAG,                                                                      \
+        {"kube-prefix", 0, CLI_STRING, KUBE_KEY_ROOT, "the --etcd-prefix of kube-apiserver"},      \
+        {"controllers-stopped", 0, CLI_BOOL, NULL,                                                 \
+         "confirm that every kube-controller-manager is stopped"},                                 \
         {"dir", 0, CLI_STRING, "backup-undo.tmp",                                                  \
          "temporary directory for a copy of the database; removed afterward"},                     \
     {                                                                                              \
@@ -31,6 +44,10 @@ enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10, UPLOAD_WAIT_MS = 10000 };
     }
 
 const struct cli_flag ctl_undelete_flags[] = {
+    {"namespace", 'n', CLI_STRING, NULL,
+     "restore this Kubernetes namespace and its objects, as they were before its deletion began or "
+     "at --to"},
+    {"list", 0, CLI_BOOL, NULL, "with --namespace, list every key before the summary"},
     {"to", 0, CLI_STRING, NULL, BACKUP_CMD_TO_HELP},
     {"before-delete", 0, CLI_STRING, NULL,
      "restore the state before the newest deletion of this key began; it is a prefix if it ends "
@@ -61,7 +78,9 @@ struct undo {
     struct slice match;              /* --match */
     struct slice key;                /* --before-delete KEY; all three are empty if unset */
     struct backup_key_query deleted; /* --before-delete, as a key or a prefix */
+    struct slice ns;                 /* --namespace; `key` is then its key */
     struct undo_plan plan;
+    struct undo_kube kube;
     size_t terminating; /* differing keys that will have a deletionTimestamp afterward */
     size_t done;
     size_t conflicts; /* steps skipped because of a concurrent write */
@@ -74,7 +93,24 @@ static bool is_wanted(const struct undo *u, struct slice key)
     bool is_all = u->prefix.len == 0 && u->match.len == 0 && u->key.len == 0;
     return is_all || (u->prefix.len > 0 && slice_has_prefix(key, u->prefix)) ||
            (u->match.len > 0 && undo_match(u->match, key)) ||
-           (u->key.len > 0 && slice_equal(u->key, key));
+           (u->key.len > 0 && slice_equal(u->key, key)) ||
+           (u->ns.len > 0 && slice_equal(u->ns, kube_key_parse(u->kube.root, key).ns));
+}
+
+/* Plans one key. NULL means that it does not exist in that state. */
+static void key_compare(struct undo *u, const struct wire_kv *old, const struct wire_kv *current)
+{
+    struct undo_plan *p = &u->plan;
+    size_t at = p->count;
+    if (old != NULL || is_wanted(u, current->key)) {
+        undo_compare(p, old, current);
+    }
+    struct undo_step *step = p->count > at && p->steps[at].kind != UNDO_KEEP ? &p->steps[at] : NULL;
+    const struct wire_kv *result = step != NULL && old != NULL ? old : current;
+    if (result != NULL) {
+        undo_kube_add(&u->kube, p, result, step);
+        u->terminating += p->count > at && kube_state_of(result->value) == KUBE_TERMINATING;
+    }
 }
 
 /* Handles the current keys before `key`, which the old state lacks. With `is_end`, handles all
@@ -83,9 +119,7 @@ static int compare_new_keys(struct undo *u, struct slice key, bool is_end)
 {
     int rc = 0;
     while (rc == 0 && u->next != NULL && (is_end || slice_compare(u->next->key, key) < 0)) {
-        if (is_wanted(u, u->next->key)) {
-            undo_compare(&u->plan, NULL, u->next);
-        }
+        key_compare(u, NULL, u->next);
         rc = ctl_range_pager_next(&u->current, &u->next);
     }
     return rc;
@@ -108,10 +142,7 @@ static int on_old_key(void *arg, struct slice key)
                         err_text(err));
     }
     bool exists = u->next != NULL && slice_equal(u->next->key, key);
-    size_t steps = u->plan.count;
-    undo_compare(&u->plan, &r.kv, exists ? u->next : NULL);
-    struct slice result = exists && u->plan.scope == UNDO_MISSING ? u->next->value : r.kv.value;
-    u->terminating += u->plan.count > steps && kube_state_of(result) == KUBE_TERMINATING;
+    key_compare(u, &r.kv, exists ? u->next : NULL);
     mvcc_offline_release(&r);
     return exists ? ctl_range_pager_next(&u->current, &u->next) : 0;
 }
@@ -122,6 +153,7 @@ static int compare(struct undo *u)
     int rc = ctl_range_pager_next(&u->current, &u->next);
     rc = rc != 0 ? rc : mvcc_offline_scan(u->old.reader, u->range, u->old.revision, on_old_key, u);
     rc = rc != 0 ? rc : compare_new_keys(u, SLICE_NULL, true);
+    undo_kube_finish(&u->kube, &u->plan, slice_has_prefix(u->kube.root, u->range));
     undo_plan_sort(&u->plan);
     return rc;
 }
@@ -135,11 +167,14 @@ static void show(struct undo *u)
                " of the cluster\n",
                u->old.revision, u->current.revision);
     for (size_t i = 0; i < p->count; i++) {
-        undo_step_format(&p->steps[i], &c->out);
+        if (u->ns.len == 0 || i >= undo_plan_writes(p) || cli_bool(c->cli, "list")) {
+            undo_step_format(&p->steps[i], &c->out);
+        }
         if (c->out.len > OUT_BYTES) {
             ctl_flush(c);
         }
     }
+    buf_append_slice(&c->out, buf_slice(&u->kube.summary));
     buf_printf(&c->out, "%zu to add, %zu to revert, ", p->kind_counts[UNDO_ADD],
                p->kind_counts[UNDO_CHANGE]);
     if (p->scope == UNDO_ALL) {
@@ -161,6 +196,111 @@ static void show(struct undo *u)
                    "delete them again. See docs/how-to/undelete.md#what-can-go-wrong\n",
                    u->terminating);
     }
+}
+
+/* ---- Kubernetes ---- */
+
+/* Returns `path` and `name` below the root of Kubernetes' keys, in the CLI's arena. */
+static struct slice kube_key_of(struct ctl *c, const char *path, struct slice name)
+{
+    struct slice root = cli_text(c->cli, "kube-prefix");
+    struct buf key = BUF_INIT;
+    root.len -= root.len > 0 && root.data[root.len - 1] == '/';
+    buf_printf(&key, "%s/%s%s", ctl_cstr(c, root), path, ctl_cstr(c, name));
+    struct slice copy = slice_cstr(ctl_cstr(c, buf_slice(&key)));
+    buf_deinit(&key);
+    return copy;
+}
+
+struct key_state {
+    int64_t cluster_rev, create_rev, mod_rev; /* the last two are 0 if the key does not exist */
+    bool is_terminating;
+};
+
+static int key_read(struct undo *u, struct slice key, struct key_state *out)
+{
+    struct wire_range_resp r = {0};
+    struct buf body = BUF_INIT, reply = BUF_INIT;
+    wire_range_req_encode(&body, &(struct wire_range_req){.key = key});
+    int rc = ctl_rpc(u->c, u->run.client, "/etcdserverpb.KV/Range", CTL_RETRYABLE, buf_slice(&body),
+                     &reply);
+    int err = rc != 0 ? 0 : wire_range_resp_decode(buf_slice(&reply), &u->c->cli->arena, &r);
+    const struct wire_kv kv = err == 0 && r.kv_count > 0 ? r.kvs[0] : (struct wire_kv){0};
+    *out = (struct key_state){r.header.revision, kv.create_revision, kv.mod_revision,
+                              kube_state_of(kv.value) == KUBE_TERMINATING};
+    buf_deinit(&body);
+    buf_deinit(&reply);
+    return err != 0 ? ctl_bad_reply(u->c, err) : rc;
+}
+
+/* Prints what a running controller manager would do to this plan. Returns true if it must be stopped. */
+static bool controllers_explain(struct undo *u)
+{
+    bool is_unordered = u->kube.unreadable > 0 && undo_plan_writes(&u->plan) > 1;
+    if (is_unordered) {
+        buf_printf(&u->c->out,
+                   "%zu objects are encrypted or unreadable, so their owners are unknown\n",
+                   u->kube.unreadable);
+    } else if (u->kube.replaceable > 0) {
+        buf_printf(&u->c->out,
+                   "a running kube-controller-manager may replace %zu dependent objects with new "
+                   "ones, because their namespace exists\n",
+                   u->kube.replaceable);
+    }
+    return is_unordered || (u->kube.replaceable > 0 && u->ns.len > 0);
+}
+
+#define STOP_CONTROLLERS                                                                           \
+    "Stop kube-controller-manager on every control plane node, run the command with --apply "      \
+    "--controllers-stopped, and start it again"
+
+/* The lease can only contradict the flag: without leader election, there is none. */
+static int controllers_check(struct undo *u)
+{
+    struct slice lease = kube_key_of(u->c, CONTROLLERS_LEASE, SLICE_LIT(""));
+    struct key_state first, now;
+    if (!cli_bool(u->c->cli, "controllers-stopped")) {
+        return cli_fail(&u->c->fail, CLI_RC_ERROR, "nothing was changed. " STOP_CONTROLLERS);
+    }
+    ctl_flush(u->c);
+    int rc = key_read(u, lease, &first);
+    for (unsigned ms = 0; rc == 0 && first.mod_rev != 0 && ms < LEASE_WATCH_MS;
+         ms += LEASE_POLL_MS) {
+        ctl_sleep(u->c, LEASE_POLL_MS);
+        rc = key_read(u, lease, &now);
+        if (rc == 0 && now.mod_rev != first.mod_rev) {
+            rc = cli_fail(&u->c->fail, CLI_RC_ERROR,
+                          "nothing was changed, because a controller manager still renews "
+                          "%s. " STOP_CONTROLLERS,
+                          ctl_cstr(u->c, lease));
+        }
+    }
+    return rc;
+}
+
+/* Lists the objects that were added and have been deleted again, and counts them in *missing. */
+static int restored_check(struct undo *u, size_t *missing)
+{
+    int rc = 0;
+    for (size_t i = 0, checked = 0; rc == 0 && i < u->plan.count; i++) {
+        const struct undo_step *s = &u->plan.steps[i];
+        struct key_state now;
+        if (s->object == NULL || s->kind != UNDO_ADD || s->written_rev == 0) {
+            continue;
+        }
+        if (checked++ == 0) {
+            ctl_sleep(u->c, STAGE_PAUSE_MS);
+        }
+        rc = key_read(u, s->key, &now);
+        if (rc == 0 && (now.create_rev != s->written_rev ||
+                        (now.is_terminating && now.mod_rev != s->written_rev))) {
+            buf_append_cstr(&u->c->out, "deleted again: ");
+            gocompat_quote(&u->c->out, s->key);
+            buf_append_byte(&u->c->out, '\n');
+            ++*missing;
+        }
+    }
+    return rc;
 }
 
 /* ---- execution ---- */
@@ -212,6 +352,7 @@ static int batch_apply(struct undo *u, struct undo_step *steps, size_t count)
         rc = txn_send(u, steps, count, &arena, &raw, &resp);
         if (rc == 0 && resp.succeeded) {
             u->done += count;
+            steps[0].written_rev = resp.header.revision;
         } else if (rc == 0) {
             int err = undo_partition_conflicts(steps, count, &resp, &remaining);
             rc = err != 0 ? ctl_bad_reply(u->c, err) : 0;
@@ -232,13 +373,34 @@ static int apply(struct undo *u)
 {
     struct undo_plan *p = &u->plan;
     int rc = 0;
+    size_t missing = p->kind_counts[UNDO_BLOCKED];
+    uint64_t progress_ms = env_mono_ms(u->c->env);
     ctl_flush(u->c);
     for (size_t at = 0, end = undo_plan_writes(p); rc == 0 && at < end;) {
         size_t n = undo_batch_size(p->steps + at, end - at);
+        if (at > 0 && p->steps[at].stage > p->steps[at - 1].stage) {
+            ctl_sleep(u->c, STAGE_PAUSE_MS);
+        }
+        if (env_mono_ms(u->c->env) >= progress_ms + PROGRESS_MS) {
+            progress_ms = env_mono_ms(u->c->env);
+            buf_printf(&u->c->err, "written %zu of %zu\n", at, end);
+            ctl_flush(u->c);
+        }
         rc = batch_apply(u, p->steps + at, n);
         at += n;
     }
     buf_printf(&u->c->out, "%zu applied\n", u->done);
+    if (rc != 0) {
+        buf_append_cstr(&u->c->advice,
+                        "  Run the same command again to write the remaining keys.\n");
+    }
+    rc = rc != 0 ? rc : restored_check(u, &missing);
+    if (rc == 0 && missing > 0) {
+        rc = cli_fail(&u->c->fail, CLI_RC_ERROR,
+                      "%zu of the objects above were skipped or deleted again; the others are "
+                      "restored. See docs/how-to/undelete.md#what-can-go-wrong",
+                      missing);
+    }
     /* With UNDO_MISSING, a conflict is a key that exists again, which is skipped on purpose. */
     if (rc == 0 && u->conflicts > 0 && p->scope != UNDO_MISSING) {
         rc = cli_fail(&u->c->fail, CLI_RC_ERROR,
@@ -254,20 +416,21 @@ static int apply(struct undo *u)
 /* Checks connectivity and read permission before gigabytes are downloaded. */
 static int cluster_check(struct undo *u, int64_t *out_revision)
 {
-    struct wire_range_resp response;
-    struct buf body = BUF_INIT;
-    struct buf reply = BUF_INIT;
-    struct slice first = u->range.len > 0 ? u->range : slice_make("", 1);
-    wire_range_req_encode(&body, &(struct wire_range_req){.key = first, .count_only = true});
-    int rc = ctl_rpc(u->c, u->run.client, "/etcdserverpb.KV/Range", CTL_RETRYABLE, buf_slice(&body),
-                     &reply);
-    if (rc == 0) {
-        int err = wire_range_resp_decode(buf_slice(&reply), &u->c->cli->arena, &response);
-        rc = err == 0 ? 0 : ctl_bad_reply(u->c, err);
-        *out_revision = err == 0 ? response.header.revision : 0;
+    struct key_state state;
+    int rc = key_read(u,
+                      u->ns.len > 0      ? u->key
+                      : u->range.len > 0 ? u->range
+                                         : slice_make("", 1),
+                      &state);
+    *out_revision = state.cluster_rev;
+    if (rc == 0 && u->ns.len > 0 && state.is_terminating) {
+        const char *ns = ctl_cstr(u->c, u->ns);
+        rc = cli_fail(&u->c->fail, CLI_RC_ERROR,
+                      "the namespace %s is still terminating, so Kubernetes would delete its "
+                      "objects again. Repeat this command when it is gone. `kubectl describe "
+                      "namespace %s` shows what it waits for",
+                      ns, ns);
     }
-    buf_deinit(&body);
-    buf_deinit(&reply);
     return rc;
 }
 
@@ -301,16 +464,28 @@ static int backup_end_check(struct backup_cmd *b, int64_t revision)
 static int compare_and_apply(struct undo *u)
 {
     struct ctl *c = u->c;
+    undo_kube_init(&u->kube, kube_key_of(c, "", SLICE_LIT("")));
     int rc = compare(u);
+    if (rc == 0 && u->ns.len > 0 && u->plan.count + u->plan.unchanged == 0) {
+        rc = cli_fail(&c->fail, CLI_RC_ERROR,
+                      "%s does not exist at revision %" PRId64
+                      ". Check the name, or choose an earlier --to",
+                      ctl_cstr(c, u->key), u->old.revision);
+    }
     if (rc == 0) {
         show(u);
+        bool needs_stop = controllers_explain(u);
         if (cli_bool(c->cli, "apply")) {
-            rc = apply(u);
+            rc = needs_stop ? controllers_check(u) : 0;
+            rc = rc != 0 ? rc : apply(u);
+        } else if (needs_stop) {
+            buf_append_cstr(&c->out, "dry run: nothing was changed. " STOP_CONTROLLERS "\n");
         } else if (undo_plan_writes(&u->plan) > 0) {
             buf_append_cstr(&c->out,
                             "dry run: nothing was changed. Add --apply to make these changes\n");
         }
     }
+    undo_kube_deinit(&u->kube);
     ctl_range_pager_deinit(&u->current);
     return rc;
 }
@@ -360,18 +535,35 @@ static struct slice common_prefix(struct slice a, struct slice b)
     return slice_make(a.data, n);
 }
 
+static int namespace_undelete(struct undo *u)
+{
+    if (u->prefix.len + u->match.len + u->key.len > 0) {
+        return cli_fail(&u->c->fail, CLI_RC_BAD_ARGS,
+                        "--namespace selects the keys; omit --prefix, --match and --before-delete");
+    }
+    u->range = kube_key_of(u->c, "", SLICE_LIT(""));
+    u->key = kube_key_of(u->c, "namespaces/", u->ns);
+    u->deleted.key = cli_text(u->c->cli, "to").len > 0 ? SLICE_NULL : u->key;
+    return undo_run(u);
+}
+
 int ctl_run_backup_undelete(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
     struct undo u = {.c = c,
                      .prefix = cli_text(ctx, "prefix"),
                      .match = cli_text(ctx, "match"),
-                     .key = cli_text(ctx, "before-delete")};
+                     .key = cli_text(ctx, "before-delete"),
+                     .ns = cli_text(ctx, "namespace")};
+    undo_plan_init(&u.plan, cli_bool(ctx, "overwrite") ? UNDO_CHANGED : UNDO_MISSING);
+    if (u.ns.len > 0) {
+        return namespace_undelete(&u);
+    }
     bool has_both = u.prefix.len > 0 && u.match.len > 0;
     if ((u.key.len > 0) == (cli_text(ctx, "to").len > 0)) {
-        return cli_fail(
-            &c->fail, CLI_RC_BAD_ARGS,
-            "specify either --to with a time or revision, or --before-delete with a key or prefix");
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
+                        "specify either --to with a time or revision, or --before-delete with a "
+                        "key or prefix, or --namespace");
     }
     if (has_both || (u.key.len == 0 && u.prefix.len == 0 && u.match.len == 0)) {
         return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
@@ -384,7 +576,6 @@ int ctl_run_backup_undelete(struct cli_ctx *ctx)
     }
     u.range = u.match.len > 0 ? undo_match_prefix(u.match) : u.prefix.len > 0 ? u.prefix : u.key;
     u.range = u.key.len > 0 ? common_prefix(u.range, u.key) : u.range;
-    undo_plan_init(&u.plan, cli_bool(ctx, "overwrite") ? UNDO_CHANGED : UNDO_MISSING);
     return undo_run(&u);
 }
 

@@ -16,7 +16,7 @@
 #include "base/log.h"
 #include "utl/backup_cmd.h"
 #include "cli/failure.h"
-#include "utl/kube.h"
+#include "kube/state.h"
 #include "utl/utl.h"
 #include "utl/cmds.h"
 #include "os/os.h"
@@ -43,6 +43,10 @@ const struct cli_flag utl_backup_log_flags[] = {
      "show all keys that start with the argument; implied if it ends with /"},
     {"deletions", 0, CLI_BOOL, NULL, "show only deletions"},
     {"limit", 0, CLI_INT, "20", "maximum number of changes to show"},
+    {"diff", 0, CLI_BOOL, NULL,
+     "show what each change did, with Kubernetes objects as YAML (cairnctl only)"},
+    {"show-secrets", 0, CLI_BOOL, NULL, "with --diff, show the data of Secrets"},
+    {"show-managed-fields", 0, CLI_BOOL, NULL, "with --diff, show metadata.managedFields"},
     {.name = NULL},
 };
 
@@ -179,6 +183,7 @@ static int print_version(struct key_log *l, const struct backup_key_version *v)
         [KUBE_LIVE] = "",
         [KUBE_TERMINATING] = ", terminating",
         [KUBE_ENCRYPTED] = ", encrypted by Kubernetes",
+        [KUBE_CBOR] = "",
     };
     struct buf *out = l->c.out;
     struct wire_kv kv;
@@ -219,42 +224,27 @@ static int on_version(void *arg, const struct backup_key_version *v)
     return err == 0 && l->lines == l->limit && !can_line_grow ? LIMIT_REACHED : err;
 }
 
-static void print_log_end(struct key_log *l)
-{
-    const struct backup_timeline_info *chosen = &l->c.timelines[l->c.chosen];
-    buf_printf(l->c.out, "no %s%s this %s since the oldest base backup\n",
-               l->lines > 0 ? "other " : "", l->shows_puts ? "changes to" : "deletions of",
-               l->query.is_prefix ? "prefix" : "key");
-    if (l->lines == 0 && !l->query.is_prefix) {
-        buf_append_cstr(l->c.out, "to search all keys that start with this text, add --prefix\n");
-    }
-    if (chosen->has_origin && chosen->origin.parent.number != 0) {
-        buf_printf(l->c.out,
-                   "this covers only timeline %" PRIu32
-                   "; for earlier changes, add --timeline %" PRIu32 "\n",
-                   chosen->timeline.number, chosen->origin.parent.number);
-    }
-}
-
 int utl_run_backup_log(struct cli_ctx *ctx)
 {
     struct key_log l = {.limit = cli_number(ctx, "limit"),
                         .shows_puts = !cli_bool(ctx, "deletions")};
-    if (ctx->arg_count == 0 || ctx->args[0].len == 0 || l.limit <= 0) {
-        return cli_fail(&((struct utl *)ctx->user)->fail, CLI_RC_BAD_ARGS,
-                        "backup log requires a key, and --limit must be greater than 0");
+    struct cli_failure *fail = &((struct utl *)ctx->user)->fail;
+    if (cli_bool(ctx, "diff")) {
+        return cli_fail(
+            fail, CLI_RC_BAD_ARGS,
+            "only cairnctl decodes values. Run `cairnctl backup log` with the same arguments");
     }
-    l.query = backup_cmd_key_query(ctx->args[0], cli_bool(ctx, "prefix"));
+    if (backup_cmd_log_query(ctx, &l.query, &fail->text) != 0) {
+        return CLI_RC_BAD_ARGS;
+    }
     int err = cmd_open(&l.c, ctx, 1);
     err = err != 0 ? err : backup_cmd_choose_timeline(&l.c);
     err = err != 0 ? err
                    : backup_key_history(&l.c.fetch, l.c.timelines[l.c.chosen].timeline, &l.query,
                                         on_version, &l, l.c.error);
     end_deletion_line(&l);
-    if (err == 0) {
-        print_log_end(&l);
-    } else if (err == LIMIT_REACHED) {
-        buf_append_cstr(l.c.out, "to see earlier changes, raise --limit\n");
+    if (err == 0 || err == LIMIT_REACHED) {
+        backup_cmd_log_end(&l.c, &l.query, l.lines);
     }
     return backup_cmd_close(&l.c, err == LIMIT_REACHED ? 0 : err);
 }

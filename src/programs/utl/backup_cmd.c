@@ -255,3 +255,34 @@ struct backup_key_query backup_cmd_key_query(struct slice key, bool is_prefix)
     bool is_directory = key.len > 0 && key.data[key.len - 1] == '/';
     return (struct backup_key_query){.key = key, .is_prefix = is_prefix || is_directory};
 }
+
+int backup_cmd_log_query(struct cli_ctx *ctx, struct backup_key_query *out, struct buf *error)
+{
+    if (ctx->arg_count == 0 || ctx->args[0].len == 0 || cli_number(ctx, "limit") <= 0) {
+        buf_append_cstr(error, "backup log requires a key, and --limit must be greater than 0");
+        return ERR_INVALID;
+    }
+    *out = backup_cmd_key_query(ctx->args[0], cli_bool(ctx, "prefix"));
+    return 0;
+}
+
+void backup_cmd_log_end(struct backup_cmd *c, const struct backup_key_query *query, int64_t count)
+{
+    const struct backup_timeline_info *chosen = &c->timelines[c->chosen];
+    if (count == cli_number(c->ctx, "limit")) {
+        buf_append_cstr(c->out, "to see earlier changes, raise --limit\n");
+        return;
+    }
+    buf_printf(c->out, "no %s%s this %s since the oldest base backup\n", count > 0 ? "other " : "",
+               cli_bool(c->ctx, "deletions") ? "deletions of" : "changes to",
+               query->is_prefix ? "prefix" : "key");
+    if (count == 0 && !query->is_prefix) {
+        buf_append_cstr(c->out, "to search all keys that start with this text, add --prefix\n");
+    }
+    if (chosen->has_origin && chosen->origin.parent.number != 0) {
+        buf_printf(c->out,
+                   "this covers only timeline %" PRIu32
+                   "; for earlier changes, add --timeline %" PRIu32 "\n",
+                   chosen->timeline.number, chosen->origin.parent.number);
+    }
+}

@@ -80,5 +80,10 @@ int backup_cmd_close(struct backup_cmd *c, int err);
 /* Returns the query for a key argument, which it borrows. The argument is a prefix if `is_prefix` is
  * set or if it ends with '/'. */
 struct backup_key_query backup_cmd_key_query(struct slice key, bool is_prefix);
+/* Reads the arguments of `backup log`. Returns ERR_INVALID, with the reason in `error`. */
+MUST_USE int backup_cmd_log_query(struct cli_ctx *ctx, struct backup_key_query *out,
+                                  struct buf *error);
+/* Prints the last lines of `backup log`, after `count` changes: how to see more. */
+void backup_cmd_log_end(struct backup_cmd *c, const struct backup_key_query *query, int64_t count);
 
 #endif

@@ -5,7 +5,7 @@
 #include "base/buf.h"
 
 _Static_assert(sizeof(struct keyrev) == 16, "a base has the size of one revision");
-_Static_assert(sizeof(struct keyhistory) == 32, "100 bytes per key");
+_Static_assert(sizeof(struct keyhistory) == 40, "about 100 bytes per key");
 
 /* Create revision and version of the first revision. Stored in slots[0]. */
 struct keybase {
@@ -67,6 +67,7 @@ struct keyhistory *keyhistory_create(struct slice prefix, struct slice suffix,
     k->create_rev = fields->create_rev;
     k->version = fields->version;
     memcpy(k->slots, revs, fields->count * sizeof(*revs));
+    k->stored_bytes = keyrevs_bytes(revs, k->count);
     key_set(k, prefix, suffix);
     return k;
 }
@@ -82,6 +83,7 @@ struct keyhistory *keyhistory_create_tombstone(struct slice key, int64_t main, i
     k->create_rev = 0;
     k->version = 0;
     k->slots[0] = keyrev_make(main, sub, true, len);
+    k->stored_bytes = len;
     key_set(k, SLICE_NULL, key);
     return k;
 }
@@ -133,6 +135,7 @@ static struct keyhistory *history_append(struct keyhistory *k, struct keyrev rev
         k = history_reshape(k, 0, n + 1, k->has_base ? &base : NULL);
     }
     k->slots[k->has_base + n] = rev;
+    k->stored_bytes += rev.len;
     return k;
 }
 
@@ -269,6 +272,7 @@ struct keyhistory *keyhistory_drop(struct keyhistory *k, uint32_t n)
         base = origin_of(k, n);
         needs_base = base.create_rev != revs[n].main || base.version != 1;
     }
+    k->stored_bytes -= keyrevs_bytes(revs, n);
     k = history_reshape(k, n, k->count - n, needs_base ? &base : NULL);
     k->has_tombstone = has_tombstone ? 1 : 0;
     return k;
@@ -385,6 +389,7 @@ struct keyhistory *keyhistory_load(struct slice prefix, struct slice *in)
     for (uint64_t i = 0; i < count; i++, p += sizeof(struct keyrev)) {
         k->slots[i + has_base] = keyrev_load(p);
     }
+    k->stored_bytes = keyrevs_bytes(keyhistory_revs(k), k->count);
     key_set(k, prefix, slice_make(p, (size_t)suffix_len));
     if (!keyhistory_is_valid(k)) {
         keyhistory_destroy(k);

@@ -48,7 +48,8 @@ struct keyhistory {
     uint32_t count;
     int64_t lease; /* of the newest put; 0 if the key is deleted */
     int64_t create_rev;
-    int64_t version; /* 0 if the key is deleted */
+    int64_t version;       /* 0 if the key is deleted */
+    uint64_t stored_bytes; /* see keyrevs_bytes */
     struct keyrev slots[];
 };
 
@@ -85,6 +86,16 @@ static inline struct keyrev keyrev_make(int64_t main, int64_t sub, bool is_tombs
 static inline bool keyrev_is_before(const struct keyrev *a, const struct keyrev *b)
 {
     return a->main < b->main || (a->main == b->main && keyrev_sub(a) < keyrev_sub(b));
+}
+
+/* Returns the size of the records of these revisions. */
+static inline uint64_t keyrevs_bytes(const struct keyrev *revs, uint32_t count)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        bytes += revs[i].len;
+    }
+    return bytes;
 }
 
 /* Writes the revision as 16 little-endian bytes. */

@@ -110,9 +110,9 @@ struct keysum keyleaf_sum(const struct keyleaf *l, unsigned end)
     for (unsigned i = 0; i < end; i++) {
         const uint8_t *p = keyleaf_entry_end(l, i);
         struct keysum one;
-        if (packed_is_pointer(p)) {
+        if (packed_has_history(p)) {
             struct keyview v;
-            keyview_from_history(&v, keyleaf_history(p));
+            keyleaf_view(l, i, &v);
             one = keyview_sum(&v);
         } else {
             size_t suffix_len = (size_t)(p - l->data) - l->offsets[i] - packed_fields_bytes(p);

@@ -228,18 +228,18 @@ struct keysum keytree_rank(const struct keytree *t, struct slice key)
 void keytree_at_byte(const struct keytree *t, uint64_t offset, struct keyview *out)
 {
     struct keynode *n = t->root;
-    ensure(offset < t->live.bytes);
+    ensure(offset < t->live.stored_bytes);
     for (unsigned h = t->height; h > 0; h--) {
         unsigned c = 0;
-        for (; offset >= inner_of(n)->sums[c].bytes; c++) {
-            offset -= inner_of(n)->sums[c].bytes;
+        for (; offset >= inner_of(n)->sums[c].stored_bytes; c++) {
+            offset -= inner_of(n)->sums[c].stored_bytes;
             ensure(c + 1u < n->count); /* I2 */
         }
         n = inner_of(n)->children[c];
     }
     unsigned at = 0;
-    for (keyleaf_view(leaf_of(n), at, out); offset >= keyview_sum(out).bytes;) {
-        offset -= keyview_sum(out).bytes;
+    for (keyleaf_view(leaf_of(n), at, out); offset >= keyview_sum(out).stored_bytes;) {
+        offset -= keyview_sum(out).stored_bytes;
         keyleaf_view(leaf_of(n), ++at, out);
     }
 }

@@ -68,8 +68,8 @@ static inline void keytree_view(const struct keytree_path *path, struct keyview 
 bool keytree_leaf_is_below(const struct keytree_path *path, struct slice end);
 /* Returns the totals of all live keys < `key`. */
 struct keysum keytree_rank(const struct keytree *t, struct slice key);
-/* Returns the live key that covers byte `offset` when all live keys are laid end to end. Requires
- * offset < live.bytes. */
+/* Returns the key that covers byte `offset` when the records of all keys are laid end to end.
+ * Requires offset < live.stored_bytes. */
 void keytree_at_byte(const struct keytree *t, uint64_t offset, struct keyview *out);
 
 /* Inserts `v` at the path that keytree_find just returned for its key, and invalidates the path.

@@ -5,8 +5,12 @@
 
 struct keysum keyview_sum(const struct keyview *v)
 {
-    return keyview_is_live(v) ? keysum_of(v->prefix.len + v->suffix.len, keyview_last(v)->len)
-                              : (struct keysum){0};
+    struct keysum sum = keyview_is_live(v)
+                            ? keysum_of(v->prefix.len + v->suffix.len, keyview_last(v)->len)
+                            : (struct keysum){0};
+    sum.stored_bytes =
+        v->history != NULL ? v->history->stored_bytes : keyrevs_bytes(v->revs, v->count);
+    return sum;
 }
 
 /* ---- key ---- */

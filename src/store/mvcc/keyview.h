@@ -37,8 +37,9 @@ struct keyview {
 /* Totals of live keys. */
 struct keysum {
     uint64_t count;
-    uint64_t bytes;     /* encoded size in the `kvs` field of a RangeResponse */
-    uint64_t key_bytes; /* length of the keys alone */
+    uint64_t bytes;        /* encoded size in the `kvs` field of a RangeResponse */
+    uint64_t key_bytes;    /* length of the keys alone */
+    uint64_t stored_bytes; /* the records of all revisions, also those of deleted keys */
 };
 
 /* Returns the `count` revisions, oldest first. */
@@ -65,25 +66,27 @@ static inline uint64_t kvs_field_bytes(uint32_t len)
     return 1 + varint_len(len) + (uint64_t)len;
 }
 
-/* Returns the totals for one live key whose newest record is `len` bytes long. */
+/* Returns the totals for one live key with one record that is `len` bytes long. */
 static inline struct keysum keysum_of(size_t key_len, uint32_t len)
 {
-    return (struct keysum){1, kvs_field_bytes(len), key_len};
+    return (struct keysum){1, kvs_field_bytes(len), key_len, len};
 }
 
 /* Returns the totals of two disjoint sets of keys. */
 static inline struct keysum keysum_add(struct keysum a, struct keysum b)
 {
-    return (struct keysum){a.count + b.count, a.bytes + b.bytes, a.key_bytes + b.key_bytes};
+    return (struct keysum){a.count + b.count, a.bytes + b.bytes, a.key_bytes + b.key_bytes,
+                           a.stored_bytes + b.stored_bytes};
 }
 
 /* Returns a - b, modulo 2^64. */
 static inline struct keysum keysum_sub(struct keysum a, struct keysum b)
 {
-    return (struct keysum){a.count - b.count, a.bytes - b.bytes, a.key_bytes - b.key_bytes};
+    return (struct keysum){a.count - b.count, a.bytes - b.bytes, a.key_bytes - b.key_bytes,
+                           a.stored_bytes - b.stored_bytes};
 }
 
-/* Returns the key's contribution to the totals; zero if it is deleted. */
+/* Returns the key's contribution to the totals; only stored_bytes if it is deleted. */
 struct keysum keyview_sum(const struct keyview *v);
 
 /* ---- key ---- */

@@ -169,20 +169,28 @@ struct mvcc_counts {
 const struct mvcc_counts *mvcc_counts(const struct mvcc_store *s);
 /* ---- space usage ---- */
 
-/* Live keys that share a prefix, which ends at their third '/', or at the last one if there are
- * fewer. The totals include longer prefixes; "" covers all keys. */
-struct mvcc_prefix {
-    struct slice prefix;
-    uint64_t keys;
-    uint64_t bytes; /* encoded size, including keys but not older revisions */
+enum mvcc_grouping {
+    /* A Kubernetes resource. For other keys, the prefix ends at the third '/', or at the last one if
+     * there are fewer. The totals include longer prefixes; "" covers all keys. */
+    MVCC_BY_PREFIX,
+    MVCC_BY_NAMESPACE, /* of Kubernetes, summed over the 16 largest prefixes; at most 10 results */
+    MVCC_BY_KEY,
 };
-enum { MVCC_PREFIXES_MAX = 64 };
-/* Writes the largest prefixes to `out`, largest first, and returns their number (at most `max` and
- * MVCC_PREFIXES_MAX). A prefix with less than 1 % of all bytes may be missed. The results point
- * into `storage`, which is overwritten. Takes about 1 ms for any store size. */
-size_t mvcc_largest_prefixes(const struct mvcc_store *s, struct buf *storage,
-                             struct mvcc_prefix *out, size_t max);
-/* Returns the size of all live keys, counted as in struct mvcc_prefix. */
+
+/* The space that a group of keys uses. */
+struct mvcc_usage {
+    struct slice name;     /* cut after 256 bytes */
+    uint64_t keys;         /* live keys */
+    uint64_t bytes;        /* of the live keys and their values, as encoded in a response */
+    uint64_t stored_bytes; /* of all revisions that are not compacted, also of deleted keys */
+};
+enum { MVCC_LARGEST_MAX = 64 };
+/* Writes the groups with the most stored bytes to `out`, largest first, and returns their number (at
+ * most `max` and MVCC_LARGEST_MAX). A group with less than 1 % of all bytes may be missed. The results
+ * point into `storage`, which is overwritten. Takes about 1 ms for any store size. */
+size_t mvcc_largest(const struct mvcc_store *s, enum mvcc_grouping by, struct buf *storage,
+                    struct mvcc_usage *out, size_t max);
+/* Returns the size of all live keys, counted as in struct mvcc_usage. */
 uint64_t mvcc_live_bytes(const struct mvcc_store *s);
 /* A value for slack_bytes that makes every put count as growth. */
 #define MVCC_ANY_PUT_GROWS INT64_MIN

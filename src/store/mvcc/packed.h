@@ -47,6 +47,12 @@ static inline bool packed_is_pointer(const uint8_t *end)
     return load_le16(end - PACKED_FLAGS_BYTES) == PACKED_IS_POINTER;
 }
 
+/* Returns true if the entry has older revisions or points to a keyhistory. */
+static inline bool packed_has_history(const uint8_t *end)
+{
+    return (load_le16(end - PACKED_FLAGS_BYTES) & PACKED_HAS_HISTORY) != 0;
+}
+
 /* Maps a 2-bit width code to 0, 1, 2 or 4 bytes. */
 static inline unsigned packed_width(unsigned code)
 {

@@ -1,13 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Space usage: the largest key prefixes, and whether a write would grow the store.
+ * Space usage: the largest prefixes, namespaces and keys, and whether a write would grow the store.
  *
  * An operator with a full database needs the largest prefixes immediately, and the main thread
  * cannot scan all keys. The index can find the key at any byte offset and total any interval in
  * O(log n). Keys are therefore sampled at even byte distances, and each sampled prefix is totaled
- * exactly. Every prefix larger than the sampling distance is found, and no extra state is
- * maintained.
+ * exactly. Every prefix larger than the sampling distance is found.
  */
+#include "base/gocompat.h"
+#include "base/kube_key.h"
 #include "mvcc/internal.h"
 #include "mvcc/txn.h"
 
@@ -15,98 +16,125 @@ enum {
     SAMPLES = 128,
     SLASHES = 3,        /* as in "/registry/events/" */
     PREFIX_BYTES = 256, /* slashes beyond this offset are ignored */
+    NAMESPACES_MAX = 10,
+    RESOURCES_MAX = 16,
 };
 
-/* Returns the key up to its third '/', or its last one. *out_is_max_depth is set if there is no
- * longer prefix to report. */
-static struct slice prefix_of(struct slice key, bool *out_is_max_depth)
+/* Returns the name of the group of a key. It is empty for a key without a namespace. */
+static struct slice group_of(enum mvcc_grouping by, struct slice key)
 {
-    unsigned slashes = 0;
+    const struct slice root = SLICE_LIT(KUBE_KEY_ROOT);
+    key.len = key.len < PREFIX_BYTES ? key.len : PREFIX_BYTES;
+    const struct kube_key parts = kube_key_parse(root, key);
+    if (by != MVCC_BY_PREFIX) {
+        return by == MVCC_BY_KEY ? key : parts.ns;
+    }
     size_t end = 0;
-    for (size_t i = 0; i < key.len && i < PREFIX_BYTES && slashes < SLASHES; i++) {
-        if (key.data[i] == '/') {
-            slashes++;
-            end = i + 1;
+    for (size_t i = 0, slashes = 0; i < key.len && slashes < SLASHES; i++) {
+        slashes += key.data[i] == '/';
+        end = key.data[i] == '/' ? i + 1 : end;
+    }
+    return slice_make(key.data, parts.name.len > 0 ? root.len + parts.resource.len + 1 : end);
+}
+
+/* Totals the keys with a prefix that is empty or ends with '/', optionally only in one namespace. */
+static struct keysum sum_below(const struct keytree *t, struct slice prefix, struct slice ns)
+{
+    uint8_t key[2 * PREFIX_BYTES + 1];
+    size_t len = prefix.len + ns.len + (ns.len > 0);
+    ensure(len <= sizeof(key));
+    if (prefix.len == 0) {
+        return t->live;
+    }
+    memcpy(key, prefix.data, prefix.len);
+    memcpy(key + prefix.len, ns.data, ns.len);
+    key[len - 1] = '/';
+    struct keysum before = keytree_rank(t, slice_make(key, len));
+    key[len - 1]++;
+    return keysum_sub(keytree_rank(t, slice_make(key, len)), before);
+}
+
+/* `bytes` includes a few bytes of framing per key, which must not make it exceed the total. */
+static struct mvcc_usage usage_of(struct slice name, struct keysum sum)
+{
+    return (struct mvcc_usage){name, sum.count, sum.bytes, u64_max(sum.stored_bytes, sum.bytes)};
+}
+
+static bool is_larger(const void *a, const void *b)
+{
+    return ((const struct mvcc_usage *)a)->stored_bytes >
+           ((const struct mvcc_usage *)b)->stored_bytes;
+}
+
+/* Writes the groups of the sampled keys to `out`, largest first, and returns their number. A namespace
+ * is not one interval, so its stored_bytes is only its number of samples. */
+static size_t groups_sample(const struct keytree *t, enum mvcc_grouping by, struct buf *storage,
+                            struct mvcc_usage out[SAMPLES])
+{
+    const uint64_t total = t->live.stored_bytes;
+    struct buf key = BUF_INIT;
+    size_t count = 0;
+    for (uint64_t i = 0; i < SAMPLES && total > 0; i++) {
+        struct keyview view;
+        keytree_at_byte(t, total / SAMPLES * i + total % SAMPLES * i / SAMPLES, &view);
+        struct slice name = group_of(by, keyview_key(&view, &key));
+        size_t at = 0;
+        while (at < count && !slice_equal(out[at].name, name)) {
+            at++;
+        }
+        if (at < count) {
+            out[at].stored_bytes += by == MVCC_BY_NAMESPACE;
+        } else if (name.len > 0 || by == MVCC_BY_PREFIX) {
+            buf_append_slice(storage, name);
+            name.data = storage->data + storage->len - name.len;
+            out[count++] = usage_of(name, by == MVCC_BY_PREFIX ? sum_below(t, name, SLICE_LIT(""))
+                                          : by == MVCC_BY_KEY  ? keyview_sum(&view)
+                                                               : (struct keysum){0});
         }
     }
-    *out_is_max_depth = slashes == SLASHES;
-    return slice_make(key.data, end);
-}
-
-/* Returns the range of keys with `prefix`. `end` is a buffer of PREFIX_BYTES. */
-static struct keyrange range_of(struct slice prefix, uint8_t *end)
-{
-    ensure(prefix.len <= PREFIX_BYTES);
-    if (prefix.len == 0) {
-        return (struct keyrange){.key = SLICE_NULL, .is_open_end = true};
-    }
-    ensure(prefix.data[prefix.len - 1] == '/');
-    memcpy(end, prefix.data, prefix.len);
-    end[prefix.len - 1]++;
-    return (struct keyrange){.key = prefix, .end = slice_make(end, prefix.len)};
-}
-
-static bool contains(const struct mvcc_prefix *all, size_t count, struct slice prefix)
-{
-    size_t i = 0;
-    while (i < count && !slice_equal(all[i].prefix, prefix)) {
-        i++;
-    }
-    return i < count;
-}
-
-/* Inserts in descending order of size, evicting the smallest entry if full. Returns the new
- * count. */
-static size_t insert(struct mvcc_prefix *all, size_t count, size_t max, struct mvcc_prefix one)
-{
-    size_t at = count;
-    while (at > 0 && all[at - 1].bytes < one.bytes) {
-        at--;
-    }
-    if (at == max) {
-        return count;
-    }
-    count = count < max ? count + 1 : max;
-    memmove(&all[at + 1], &all[at], (count - at - 1) * sizeof(*all));
-    all[at] = one;
+    buf_deinit(&key);
+    gocompat_sort(out, count, sizeof(*out), is_larger);
     return count;
 }
 
-size_t mvcc_largest_prefixes(const struct mvcc_store *s, struct buf *storage,
-                             struct mvcc_prefix *out, size_t max)
+static void namespaces_total(const struct keytree *t, struct buf *storage, struct mvcc_usage *all,
+                             size_t count)
 {
-    struct buf key = BUF_INIT;
-    const struct keytree *t = &s->index.tree;
-    const uint64_t total = t->live.bytes;
-    /* samples below this offset are in a prefix that is already counted */
-    uint64_t covered_bytes = 0;
-    size_t count = 0;
-    max = max < MVCC_PREFIXES_MAX ? max : MVCC_PREFIXES_MAX;
+    const struct slice root = SLICE_LIT(KUBE_KEY_ROOT);
+    struct mvcc_usage resources[SAMPLES];
+    size_t resource_count = groups_sample(t, MVCC_BY_PREFIX, storage, resources);
+    for (size_t i = 0; i < count; i++) {
+        struct keysum sum = {0};
+        for (size_t k = 0; k < resource_count && k < RESOURCES_MAX; k++) {
+            if (resources[k].name.len > root.len && slice_has_prefix(resources[k].name, root)) {
+                sum = keysum_add(sum, sum_below(t, resources[k].name, all[i].name));
+            }
+        }
+        all[i] = usage_of(all[i].name, sum);
+    }
+    gocompat_sort(all, count, sizeof(*all), is_larger);
+}
+
+size_t mvcc_largest(const struct mvcc_store *s, enum mvcc_grouping by, struct buf *storage,
+                    struct mvcc_usage *out, size_t max)
+{
+    struct mvcc_usage all[SAMPLES];
     buf_clear(storage);
     /* the results point into it, so it must not be reallocated */
-    buf_reserve(storage, (size_t)SAMPLES * PREFIX_BYTES);
-    for (uint64_t i = 0; i < SAMPLES && total > 0; i++) {
-        uint64_t offset = total / SAMPLES * i + total % SAMPLES * i / SAMPLES;
-        if (offset < covered_bytes) {
-            continue;
-        }
-        bool is_max_depth;
-        uint8_t end[PREFIX_BYTES];
-        struct keyview view;
-        keytree_at_byte(t, offset, &view);
-        struct slice prefix = prefix_of(keyview_key(&view, &key), &is_max_depth);
-        if (contains(out, count, prefix)) {
-            continue;
-        }
-        buf_append_slice(storage, prefix);
-        prefix.data = storage->data + storage->len - prefix.len;
-        struct keyrange range = range_of(prefix, end);
-        struct keysum sum = keyindex_sum(&s->index, &range);
-        ensure(sum.count > 0);
-        count = insert(out, count, max, (struct mvcc_prefix){prefix, sum.count, sum.bytes});
-        covered_bytes = is_max_depth ? keytree_rank(t, range.end).bytes : covered_bytes;
+    buf_reserve(storage, (size_t)2 * SAMPLES * PREFIX_BYTES);
+    size_t count = groups_sample(&s->index.tree, by, storage, all);
+    if (by == MVCC_BY_NAMESPACE && count > 0) {
+        count = count < NAMESPACES_MAX ? count : NAMESPACES_MAX;
+        namespaces_total(&s->index.tree, storage, all, count);
     }
-    buf_deinit(&key);
+    /* A smaller key was sampled by chance, and need not be among the largest. */
+    while (by == MVCC_BY_KEY && count > 0 &&
+           all[count - 1].stored_bytes < s->index.tree.live.stored_bytes / SAMPLES) {
+        count--;
+    }
+    max = max < MVCC_LARGEST_MAX ? max : MVCC_LARGEST_MAX;
+    count = count < max ? count : max;
+    memcpy(out, all, count * sizeof(*out));
     return count;
 }
 

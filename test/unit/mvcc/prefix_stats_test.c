@@ -35,12 +35,12 @@ static uint64_t bytes_below(struct world *w, const char *prefix, uint64_t *keys)
     return bytes;
 }
 
-static void expect_prefix(struct world *w, const char *prefix, const struct mvcc_prefix *largest,
+static void expect_prefix(struct world *w, const char *prefix, const struct mvcc_usage *largest,
                           size_t count)
 {
     uint64_t keys, bytes = bytes_below(w, prefix, &keys);
     for (size_t i = 0; i < count; i++) {
-        if (slice_equal_cstr(largest[i].prefix, prefix)) {
+        if (slice_equal_cstr(largest[i].name, prefix)) {
             assert_int_equal(largest[i].bytes, bytes);
             assert_int_equal(largest[i].keys, keys);
             return;
@@ -56,9 +56,9 @@ static void test_largest_prefixes(void **state)
     struct world w;
     char key[64];
     struct buf texts = BUF_INIT, more = BUF_INIT;
-    struct mvcc_prefix largest[MVCC_PREFIXES_MAX];
+    struct mvcc_usage largest[MVCC_LARGEST_MAX];
     world_init(&w, 1);
-    assert_int_equal(mvcc_largest_prefixes(w.store, &texts, largest, 5), 0);
+    assert_int_equal(mvcc_largest(w.store, MVCC_BY_PREFIX, &texts, largest, 5), 0);
     for (int i = 0; i < KEYS; i++) {
         /* skewed toward low groups */
         uint64_t g = prng_below(&w.prng, 1 + prng_below(&w.prng, GROUPS));
@@ -70,19 +70,19 @@ static void test_largest_prefixes(void **state)
         put(&w, key, 1000);
     }
     put(&w, "compact_rev_key", 10);
-    size_t count = mvcc_largest_prefixes(w.store, &texts, largest, MVCC_PREFIXES_MAX);
+    size_t count = mvcc_largest(w.store, MVCC_BY_PREFIX, &texts, largest, MVCC_LARGEST_MAX);
     for (size_t i = 1; i < count; i++) {
-        assert_true(largest[i - 1].bytes >= largest[i].bytes);
+        assert_true(largest[i - 1].stored_bytes >= largest[i].stored_bytes);
     }
     expect_prefix(&w, "/flat/", largest, count);
     for (int g = 0; g < GROUPS; g++) {
         (void)snprintf(key, sizeof(key), "/registry/g%02d/", g);
         expect_prefix(&w, key, largest, count);
     }
-    struct mvcc_prefix few[3];
-    assert_int_equal(mvcc_largest_prefixes(w.store, &more, few, 3), 3);
+    struct mvcc_usage few[3];
+    assert_int_equal(mvcc_largest(w.store, MVCC_BY_PREFIX, &more, few, 3), 3);
     for (size_t i = 0; i < 3; i++) {
-        assert_true(slice_equal(few[i].prefix, largest[i].prefix));
+        assert_true(slice_equal(few[i].name, largest[i].name));
     }
     buf_deinit(&texts);
     buf_deinit(&more);
@@ -97,18 +97,18 @@ static void test_unusual_keys(void **state)
     struct world w;
     char key[600];
     struct buf texts = BUF_INIT;
-    struct mvcc_prefix largest[5];
+    struct mvcc_usage largest[5];
     world_init(&w, 2);
     put(&w, "////", 10);
-    assert_int_equal(mvcc_largest_prefixes(w.store, &texts, largest, 5), 1);
-    assert_true(slice_equal_cstr(largest[0].prefix, "///"));
+    assert_int_equal(mvcc_largest(w.store, MVCC_BY_PREFIX, &texts, largest, 5), 1);
+    assert_true(slice_equal_cstr(largest[0].name, "///"));
     memset(key, 'a', sizeof(key) - 1);
     key[sizeof(key) - 1] = 0;
     key[500] = '/';
     put(&w, key, 1000);
-    assert_int_equal(mvcc_largest_prefixes(w.store, &texts, largest, 5), 2);
+    assert_int_equal(mvcc_largest(w.store, MVCC_BY_PREFIX, &texts, largest, 5), 2);
     /* a '/' that deep is ignored: the prefix is empty */
-    assert_int_equal(largest[0].prefix.len, 0);
+    assert_int_equal(largest[0].name.len, 0);
     assert_int_equal(largest[0].keys, 2);
     buf_deinit(&texts);
     world_deinit(&w);

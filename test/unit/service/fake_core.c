@@ -279,14 +279,15 @@ size_t mvcc_hash_list_cached(const struct mvcc_store *s,
     return fake.cached_count;
 }
 
-size_t mvcc_largest_prefixes(const struct mvcc_store *s, struct buf *storage,
-                             struct mvcc_prefix *out, size_t max)
+size_t mvcc_largest(const struct mvcc_store *s, enum mvcc_grouping by, struct buf *storage,
+                    struct mvcc_usage *out, size_t max)
 {
     (void)storage;
+    (void)by;
     (void)s;
     size_t count = max < 12 ? max : 12;
     for (size_t i = 0; i < count; i++) {
-        out[i] = (struct mvcc_prefix){SLICE_LIT("/a/"), 7, 1000 - i};
+        out[i] = (struct mvcc_usage){SLICE_LIT("/a/"), 7, 1000 - i};
     }
     return count;
 }

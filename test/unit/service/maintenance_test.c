@@ -356,10 +356,6 @@ static void space_reports_and_sets_the_quota(void **state)
     fake.status.quota = 2000;
     core_respond(r, 0);
     expect_fields("1:2000 2:800 3:900 5:1"); /* not persisted */
-    buf_clear(&msg);
-    wire_append_u64(&msg, 1, 1);
-    rpc("/cairnpb.Space/Prefixes", &msg);
-    expect_fields("1:{1:/a/ 2:7 3:1000} 3:5000");
     buf_deinit(&msg);
 }
 

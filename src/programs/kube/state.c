@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "utl/kube.h"
+#include "kube/state.h"
 
 #include "base/json.h"
-#include "wire/kv.h"
+#include "base/wire_scan.h"
 
 /* Fields of runtime.Unknown, of every object, and of ObjectMeta. */
 enum { UNKNOWN_RAW = 2, OBJECT_METADATA = 1, METADATA_DELETION = 9 };
@@ -68,7 +68,10 @@ static enum kube_state json_state(struct slice in)
 
 enum kube_state kube_state_of(struct slice value)
 {
-    struct slice magic = SLICE_LIT("k8s\0");
+    struct slice magic = SLICE_LIT(KUBE_PROTOBUF_MAGIC);
+    if (slice_has_prefix(value, SLICE_LIT("\xd9\xd9\xf7"))) {
+        return KUBE_CBOR;
+    }
     if (slice_has_prefix(value, SLICE_LIT("k8s:enc:"))) {
         return KUBE_ENCRYPTED;
     }

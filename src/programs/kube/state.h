@@ -12,18 +12,21 @@
  *     k8s:enc:...                                                      encrypted
  *
  * Thread: any.
- * See test/unit/utl/kube_test.c, test/fuzz/kube_fuzz.c.
+ * See test/unit/kube/state_test.c, test/fuzz/kube_fuzz.c.
  */
-#ifndef UTL_KUBE_H
-#define UTL_KUBE_H
+#ifndef KUBE_STATE_H
+#define KUBE_STATE_H
 
 #include "base/slice.h"
+
+#define KUBE_PROTOBUF_MAGIC "k8s\0"
 
 enum kube_state {
     KUBE_OTHER,       /* not a Kubernetes object */
     KUBE_LIVE,        /* an object without a deletionTimestamp */
     KUBE_TERMINATING, /* an object with a deletionTimestamp */
     KUBE_ENCRYPTED,   /* encrypted at rest by kube-apiserver */
+    KUBE_CBOR,        /* a custom resource in an encoding that this module cannot read */
 };
 
 /* Classifies a stored value. Any input is safe; what cannot be parsed is KUBE_OTHER. */

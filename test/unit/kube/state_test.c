@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "utl/kube.h"
+#include "kube/state.h"
 #include "wire/kv.h"
 
 static const char *const texts[][2] = {

@@ -1,0 +1,163 @@
+"""Deletes and undeletes a namespace while kube-apiserver and all controllers run, and decodes every stored object."""
+import base64
+import collections
+import json
+import time
+
+import pytest
+import yaml
+
+import conda
+from backups import start_with_backup
+from cairn_test import until
+from control_plane import ApiServer, ControllerManager, Kubelets
+
+KINDS = ('deployments,replicasets,statefulsets,controllerrevisions,pods,services,endpoints,endpointslices,jobs,cronjobs,'
+         'persistentvolumeclaims,configmaps,secrets,serviceaccounts,roles,poddisruptionbudgets,widgets')
+QUIET_S = 6  # in which the controllers would replace or collect a restored object
+
+
+def item(api_version, kind, name, **fields):
+    return {'apiVersion': api_version, 'kind': kind, 'metadata': {'name': name}, **fields}
+
+
+def workload(name, **pod):
+    container = {'name': 'c', 'image': 'i', 'resources': {'limits': {'cpu': '100m'}}, 'livenessProbe': {'httpGet': {'port': 'http'}},
+                 'args': ['true', '1.0', '', 'a: b', 'two\nlines', '10.0.0.1', '12:30', '2026-01-01', 'é ' * 60]}
+    return {'selector': {'matchLabels': {'app': name}},
+            'template': {'metadata': {'labels': {'app': name}}, 'spec': {'containers': [container], **pod}}}
+
+
+STORAGE = {'accessModes': ['ReadWriteOnce'], 'storageClassName': 'local'}
+STATEFUL_SET = item('apps/v1', 'StatefulSet', 'db', spec=workload('db') | {
+    'replicas': 2, 'persistentVolumeClaimRetentionPolicy': {'whenDeleted': 'Delete'},
+    'volumeClaimTemplates': [{'metadata': {'name': 'data'}, 'spec': STORAGE | {'resources': {'requests': {'storage': '1Gi'}}}}]})
+JOB = {'template': workload('job', restartPolicy='Never')['template']}
+WIDGETS = item('apiextensions.k8s.io/v1', 'CustomResourceDefinition', 'widgets.example.com', spec={
+    'group': 'example.com', 'scope': 'Namespaced', 'names': {'kind': 'Widget', 'plural': 'widgets'},
+    'versions': [{'name': 'v1', 'served': True, 'storage': True,
+                  'schema': {'openAPIV3Schema': {'type': 'object', 'x-kubernetes-preserve-unknown-fields': True}}}]})
+
+
+class Kubernetes:
+    def __init__(self, t, deployments, api_args=()):
+        self.t, self.program = t, conda.kubernetes_tools(t.build) / 'kubectl'
+        self.store, _ = start_with_backup(t)
+        self.api = ApiServer(t, [self.store], api_args)
+        Kubelets([self.api])
+        self.apply(WIDGETS, item('v1', 'Namespace', 'prod'), *(item('v1', 'PersistentVolume', f'v{i}', spec=STORAGE | {
+            'capacity': {'storage': '1Gi'}, 'hostPath': {'path': '/v'}}) for i in range(2)))
+        self.start_controllers()
+        self.kubectl('wait', '--for=condition=Established', 'crd/widgets.example.com')
+        self.apply(STATEFUL_SET, item('batch/v1', 'Job', 'job', spec=JOB), item('v1', 'Secret', 's', stringData={'password': 'hunter2'}),
+                   item('batch/v1', 'CronJob', 'cron', spec={'schedule': '@yearly', 'suspend': True, 'jobTemplate': {'spec': JOB}}),
+                   item('policy/v1', 'PodDisruptionBudget', 'budget', spec={'minAvailable': '50%', 'selector': {}}),
+                   item('rbac.authorization.k8s.io/v1', 'Role', 'empty'), item('example.com/v1', 'Widget', 'w', spec={'size': 1.5}),
+                   *(item('apps/v1', 'Deployment', f'web{i}', spec=workload(f'web{i}') | {'replicas': 3}) for i in range(deployments)),
+                   *(item('v1', 'Service', f'web{i}', spec={'type': 'NodePort', 'selector': {'app': f'web{i}'}, 'ports': [{'port': 80}]})
+                     for i in range(2)))
+        self.pods = 3 * deployments + 3
+        until('the workloads run', self.is_ready)
+        # The StatefulSet becomes younger than the claims that it owns.
+        self.kubectl('delete', 'statefulset', 'db', '--cascade=orphan')
+        self.apply(STATEFUL_SET)
+        until('the claims are adopted', lambda: all(c['metadata'].get('ownerReferences') for c in self.get('pvc')) and self.is_ready())
+
+    def start_controllers(self):
+        # The simulated nodes send no heartbeats.
+        self.controllers = ControllerManager(self.api, '*,-node-lifecycle-controller,-pod-garbage-collector-controller', elects=True)
+
+    def kubectl(self, *args, **options):
+        return self.t.run([self.program, f'--kubeconfig={self.api.kubeconfig()}', '--cache-dir=cache', '-n', 'prod', *args], **options)[0]
+
+    def apply(self, *items):
+        self.kubectl('apply', '-f', '-', input=json.dumps({'apiVersion': 'v1', 'kind': 'List', 'items': items}))
+
+    def get(self, *args):
+        return json.loads(self.kubectl('get', *args, '-o', 'json', '--show-managed-fields'))['items']
+
+    def is_ready(self):
+        return [p['status']['phase'] for p in self.get('pods')] == ['Running'] * self.pods and all(
+            o['spec']['replicas'] == o['status'].get('replicas') == o['status'].get('readyReplicas') for o in self.get('deploy,rs,sts')
+        ) and all(o['status']['phase'] == 'Bound' for o in self.get('pv,pvc'))
+
+    def uids(self):
+        return {(o['kind'], o['metadata']['name'], o['metadata']['uid'], o['metadata'].get('deletionTimestamp')) for o in self.get(KINDS)}
+
+    def undelete(self, *args, **options):
+        return self.store.ctl('backup', 'undelete', '--namespace=prod', *args, **options)
+
+    def assert_stays(self, uids):
+        until('the workloads are ready', self.is_ready)
+        time.sleep(QUIET_S)
+        assert self.uids() == uids and self.is_ready()
+
+
+def compare_with_kubectl(k):
+    """The differences are those of docs/how-to/undelete.md#differences-from-kubectl."""
+    resources = set(k.kubectl('api-resources', '--verbs=list,watch', '-o', 'name').split()) - {'events.events.k8s.io'}
+    kinds, same_text = collections.Counter(), 0
+    lines = k.store.ctl('get', '/registry/', '--prefix', '--decode', '-w', 'json')[0].splitlines()
+    keys = {o['value']['metadata'].get('uid'): o['key'] for o in map(json.loads, lines)}
+    for theirs in k.get(','.join(resources), '--all-namespaces'):
+        meta, kind = theirs['metadata'], theirs['kind']
+        get = ['get', keys[meta['uid']], '--rev', meta['resourceVersion'], '--decode', '--show-secrets']
+        ours = json.loads(k.store.ctl(*get, '--show-managed-fields', '-w', 'json')[0])
+        assert yaml.safe_load(k.store.ctl(*get, '--show-managed-fields')[0]) == ours
+        if kind in ('CustomResourceDefinition', 'APIService'):
+            for o in ours, theirs:
+                del o['apiVersion'], o['spec']
+        elif kind == 'StatefulSet':
+            for claim in theirs['spec']['volumeClaimTemplates']:
+                del claim['apiVersion'], claim['kind']
+        elif kind not in kinds and meta.get('namespace') == 'prod':
+            assert k.store.ctl(*get)[0] == k.kubectl('get', kind, meta['name'], '-o', 'yaml')
+            same_text += 1
+        assert ours == theirs
+        kinds[kind] += 1
+    print(f'{kinds.total()} objects of {len(kinds)} kinds equal kubectl; the YAML of {same_text} kinds was compared as text')
+
+
+def test_ten_deletions(t):
+    k = Kubernetes(t, deployments=25)
+    before = k.uids()
+    for i in range(10):
+        k.kubectl('delete', 'namespace', 'prod')
+        out = k.undelete('--apply')[0]
+        assert 'cannot come back' not in out, out
+        k.assert_stays(before)
+        print(out if i == 0 else '', f'round {i + 1}: {len(before)} objects with their UIDs, {k.pods} pods', sep='')
+
+
+def test_decode_and_roll_back(t):
+    k = Kubernetes(t, deployments=2)
+    before = k.uids()
+    k.assert_stays(before)
+    k.controllers.stop()
+    compare_with_kubectl(k)
+    revision = k.store.json('get', 'a')['header']['revision']
+    k.start_controllers()
+    k.kubectl('delete', 'namespace', 'prod')
+    k.store.ctl('backup', 'wait')
+    _, err, rc = k.store.ctl('backup', 'rollback', f'--to={revision}', '--apply', ok=False)
+    assert rc == 0 or 'modified them concurrently' in err, err  # the leases of the control plane
+    k.assert_stays(before)
+
+
+@pytest.mark.parametrize('reason', ['encrypted', 'namespace exists'])
+def test_controllers_must_be_stopped(t, reason):
+    (t.dir / 'encryption.json').write_text(json.dumps({
+        'apiVersion': 'apiserver.config.k8s.io/v1', 'kind': 'EncryptionConfiguration', 'resources': [{
+            'resources': ['secrets', '*.apps'], 'providers': [{'aescbc': {'keys': [{'name': 'k', 'secret': base64.b64encode(bytes(32)).decode()}]}}]}]}))
+    k = Kubernetes(t, 2, ['--encryption-provider-config=encryption.json'] * (reason == 'encrypted'))
+    before = k.uids()
+    k.kubectl('delete', 'namespace', 'prod')
+    if reason == 'namespace exists':
+        k.kubectl('create', 'namespace', 'prod')
+    out, err, _ = k.undelete('--apply', ok=False)
+    assert reason in out and 'Stop kube-controller-manager' in err
+    assert 'still renews' in k.undelete('--apply', '--controllers-stopped', ok=False)[1] and not k.get('deployments')
+    k.controllers.stop()
+    k.undelete('--apply', '--controllers-stopped', '--overwrite')
+    k.start_controllers()
+    k.assert_stays(before)
