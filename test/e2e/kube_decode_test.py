@@ -63,13 +63,15 @@ def test_diff(t):
     for key, value in (WEB, deployment(5)), (SECRET, secret(b'hunter2')), (SECRET, secret(b'hunter3')), (WEB, deployment(5)):
         Client(s.client_port).put(key.encode(), value)
     s.ctl('del', WEB)
-    s.ctl('backup', 'wait')
     out = s.ctl('backup', 'log', '/registry/', '--diff')[0]
     deleted, same, changed, created, scaled, _ = out.split('\n\n')
     assert re.fullmatch(rf'put  \S+Z  revision 3, "{WEB}"\n  spec:\n-   replicas: 3\n\+   replicas: 5', scaled), scaled
     assert '- kind: Deployment' in deleted and '(same value)' in same and '+ kind: Secret' in created
     assert '+   password: <hidden, changed>' in changed and 'hunter' not in out and 'aHVudGVy' not in out
     assert '-   password: aHVudGVyMg==' in s.ctl('backup', 'log', SECRET, '--diff', '--limit=1', '--show-secrets')[0]
+    for mark in 'ab':
+        s.ctl('put', 'long', input=''.join(f'{i}{mark * (i % 5998 == 0)}\n' for i in range(6000)))
+    assert len(s.ctl('backup', 'log', 'long', '--diff', '--limit=1')[0].splitlines()) < 10
     assert 'only cairnctl' in utl(t, 'log', WEB, url, '--diff', ok=False)[1]
 
 

@@ -124,7 +124,7 @@ def test_ten_deletions(t):
     for i in range(10):
         k.kubectl('delete', 'namespace', 'prod')
         out = k.undelete('--apply')[0]
-        assert 'cannot come back' not in out, out
+        assert 'restart kube-controller-manager' in out and out.count(' prod/') == out.count('reserves its node port') == 2, out
         k.assert_stays(before)
         print(out if i == 0 else '', f'round {i + 1}: {len(before)} objects with their UIDs, {k.pods} pods', sep='')
 

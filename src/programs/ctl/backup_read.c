@@ -37,7 +37,7 @@ static void append_argument(struct cli_ctx *ctx, struct slice text)
     ctx->args = args;
 }
 
-static int use_cluster_repository(struct ctl *c, struct ctl_backup *b, bool is_relative)
+static int use_cluster_repository(struct ctl *c, struct ctl_backup *b, bool needs_newest)
 {
     const struct backup_status *s = &b->status;
     int rc = ctl_backup_poll(b, false, 0);
@@ -54,7 +54,7 @@ static int use_cluster_repository(struct ctl *c, struct ctl_backup *b, bool is_r
     append_argument(c->cli, r->location.len > 0 ? r->location : r->url);
     /* A recent time can be restored only after the next upload. If that fails, the restore plan
      * reports it. */
-    if (is_relative) {
+    if (needs_newest) {
         (void)!ctl_backup_await(b, 0, UPLOAD_WAIT_MS);
         c->fail.rc = 0;
         buf_clear(&c->fail.text);
@@ -67,6 +67,7 @@ int ctl_backup_prepare(struct ctl *c, size_t url_index)
     struct client *client;
     const struct cli_value *to = cli_value_find(c->cli, "to");
     bool is_relative = to != NULL && slice_has_prefix(to->text, SLICE_LIT("-"));
+    const struct cli_value *diff = cli_value_find(c->cli, "diff");
     adopt_key_flag(c->cli);
     int rc = ctl_apply_env(c);
     utl_log_plainly(LOG_INFO);
@@ -82,7 +83,7 @@ int ctl_backup_prepare(struct ctl *c, size_t url_index)
     rc = ctl_connect(c, &client);
     if (rc == 0) {
         struct ctl_backup *b = ctl_backup_create(c, client, true);
-        rc = use_cluster_repository(c, b, is_relative);
+        rc = use_cluster_repository(c, b, is_relative || (diff != NULL && diff->bool_value));
         ctl_backup_destroy(b);
         client_destroy(client);
     }

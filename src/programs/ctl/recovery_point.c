@@ -68,8 +68,10 @@ static int fail_not_deleted(struct backup_cmd *b, struct backup_key_query query)
 {
     buf_append_cstr(b->error, query.is_prefix ? "the prefix " : "the key ");
     gocompat_quote(b->error, query.key);
-    buf_append_cstr(b->error, " was not deleted in the period that this timeline covers. Run "
-                              "`cairnctl backup wait`, and check it with `cairnctl backup log`");
+    buf_append_cstr(
+        b->error,
+        " was not deleted in the period that this timeline covers. Check the name. Or run "
+        "`cairnctl backup wait`, and check it with `cairnctl backup log`");
     buf_append_cstr(b->error, query.is_prefix || !cli_is_changed(b->ctx, "before-delete")
                                   ? ""
                                   : ". If it is a prefix, pass it to --prefix as well");

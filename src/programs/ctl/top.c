@@ -341,8 +341,8 @@ void top_print(const struct top *t, unsigned columns, size_t rows, struct buf *o
     print_rows(&t->prefixes, "PREFIX", columns, rows, out);
     if (t->sizes != NULL) {
         print_sizes(t->sizes->sizes, t->sizes->n_sizes, "LARGEST PREFIXES", columns, rows, out);
-        print_sizes(t->sizes->namespaces, t->sizes->n_namespaces, "LARGEST NAMESPACES", columns,
-                    rows, out);
+        print_sizes(t->sizes->namespaces, t->sizes->n_namespaces,
+                    "LARGEST NAMESPACES, IN THE 16 LARGEST RESOURCES", columns, rows, out);
         print_sizes(t->sizes->keys, t->sizes->n_keys, "LARGEST KEYS", columns, rows, out);
     }
     print_slow(t, columns, rows, out);

@@ -166,6 +166,10 @@ static void show(struct undo *u)
                "comparing revision %" PRId64 " of the backup with revision %" PRId64
                " of the cluster\n",
                u->old.revision, u->current.revision);
+    if (u->ns.len > 0 && u->deleted.key.len > 0) {
+        buf_printf(&c->out, "for an earlier deletion, see `cairnctl backup log %s` and add --to\n",
+                   ctl_cstr(c, u->key));
+    }
     for (size_t i = 0; i < p->count; i++) {
         if (u->ns.len == 0 || i >= undo_plan_writes(p) || cli_bool(c->cli, "list")) {
             undo_step_format(&p->steps[i], &c->out);
@@ -244,10 +248,11 @@ static bool controllers_explain(struct undo *u)
     } else if (u->kube.replaceable > 0) {
         buf_printf(&u->c->out,
                    "a running kube-controller-manager may replace %zu dependent objects with new "
-                   "ones, because their namespace exists\n",
+                   "ones, because their namespace exists or must be written first\n",
                    u->kube.replaceable);
     }
-    return is_unordered || (u->kube.replaceable > 0 && u->ns.len > 0);
+    return is_unordered ||
+           (u->kube.replaceable > 0 && (u->ns.len > 0 || u->plan.scope == UNDO_ALL));
 }
 
 #define STOP_CONTROLLERS                                                                           \
@@ -484,6 +489,12 @@ static int compare_and_apply(struct undo *u)
             buf_append_cstr(&c->out,
                             "dry run: nothing was changed. Add --apply to make these changes\n");
         }
+    }
+    if (u->kube.new_owners > 0 && !cli_bool(c->cli, "controllers-stopped")) {
+        buf_append_cstr(&c->out, "\nIMPORTANT: restart kube-controller-manager, unless you have "
+                                 "done so since the deletion; best before\n"
+                                 "--apply. Its garbage collector remembers the deleted UIDs, and "
+                                 "can delete their dependents later.\n");
     }
     undo_kube_deinit(&u->kube);
     ctl_range_pager_deinit(&u->current);

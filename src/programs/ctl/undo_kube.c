@@ -227,6 +227,14 @@ static void references_check(const struct undo_kube *k, const struct undo_object
                  ": its owner %s was not found. Without it, Kubernetes deletes this object again\n",
                  o->owners->text);
     }
+    for (n = o->is_new ? o->addresses : NULL; n != NULL; n = n->next) {
+        if (strpbrk(n->text, ".:") == NULL) {
+            loss_add(losses, o,
+                     ": kube-apiserver reserves its node port %s only within 3 minutes. Until "
+                     "then, create no Service with a node port\n",
+                     n->text);
+        }
+    }
     if (o->volume[0] != '\0') {
         volume_check(k, o, losses);
     }
@@ -282,6 +290,7 @@ void undo_kube_finish(struct undo_kube *k, struct undo_plan *p, bool is_complete
         const struct undo_object *o = p->steps[i].object;
         if (o != NULL && o->is_written) {
             k->unreadable += o->is_unreadable;
+            k->new_owners += o->is_owner && o->is_new;
             k->replaceable += is_replaceable(k, o);
             if (is_complete) {
                 references_check(k, o, &losses);
@@ -289,7 +298,8 @@ void undo_kube_finish(struct undo_kube *k, struct undo_plan *p, bool is_complete
         }
     }
     kinds_print(p, &k->summary);
-    buf_append_cstr(&k->summary, losses.len > 0 ? "cannot come back completely:\n" : "");
+    buf_append_cstr(&k->summary,
+                    losses.len > 0 ? "cannot come back completely, or not at once:\n" : "");
     buf_append_slice(&k->summary, buf_slice(&losses));
     buf_deinit(&losses);
 }

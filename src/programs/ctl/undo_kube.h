@@ -25,6 +25,7 @@ struct undo_kube {
     /* Set by undo_kube_finish. */
     size_t unreadable;  /* objects to write whose owners are unknown */
     size_t replaceable; /* dependents that a running controller could create first */
+    size_t new_owners;  /* owners that are added */
     struct buf summary; /* lines: the counts by kind, and what cannot come back */
     /* Private. */
     struct map by_uid, by_address, by_key;

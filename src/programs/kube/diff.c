@@ -6,8 +6,8 @@
 
 #include "base/array.h"
 
-/* Beyond this, everything between the first and the last difference is shown as replaced. */
-enum { TABLE_CELLS_MAX = 16 << 20, CONTEXT_MAX = 64 };
+/* Beyond this, a line counts as removed unless it recurs within LOOKAHEAD lines. */
+enum { TABLE_CELLS_MAX = 16 << 20, LOOKAHEAD = 256, CONTEXT_MAX = 64 };
 
 struct lines {
     struct buf text;
@@ -64,6 +64,16 @@ static void line_print(struct context *c, char sign, struct slice line)
     }
 }
 
+static bool recurs(struct slice line, const struct lines *l, size_t from)
+{
+    for (size_t i = from; i < l->count && i < from + LOOKAHEAD; i++) {
+        if (slice_equal(line, l->items[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Prints the differences from line `from` on. */
 static void middle_print(struct context *c, const struct lines *a, const struct lines *b,
                          size_t from)
@@ -85,8 +95,9 @@ static void middle_print(struct context *c, const struct lines *a, const struct 
         if (i < n && k < m && slice_equal(a->items[from + i], b->items[from + k])) {
             line_print(c, ' ', a->items[from + i++]);
             k++;
-        } else if (i < n && (k == m || table == NULL ||
-                             table[(i + 1) * width + k] >= table[i * width + k + 1])) {
+        } else if (i < n && (k == m || (table == NULL ? !recurs(a->items[from + i], b, from + k)
+                                                      : table[(i + 1) * width + k] >=
+                                                            table[i * width + k + 1]))) {
             line_print(c, '-', a->items[from + i++]);
         } else {
             line_print(c, '+', b->items[from + k++]);

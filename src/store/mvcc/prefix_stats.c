@@ -127,8 +127,8 @@ size_t mvcc_largest(const struct mvcc_store *s, enum mvcc_grouping by, struct bu
         count = count < NAMESPACES_MAX ? count : NAMESPACES_MAX;
         namespaces_total(&s->index.tree, storage, all, count);
     }
-    /* A smaller key was sampled by chance, and need not be among the largest. */
-    while (by == MVCC_BY_KEY && count > 0 &&
+    /* A smaller group was sampled by chance, and need not be among the largest. */
+    while (by != MVCC_BY_PREFIX && count > 0 &&
            all[count - 1].stored_bytes < s->index.tree.live.stored_bytes / SAMPLES) {
         count--;
     }
