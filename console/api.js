@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: Apache-2.0
 //
 // The console's API client: the JSON gateway, called with the permissions of the logged-in user, and /metrics.
-// The auth token exists only in a variable of this module. It is lost when the page closes, and is never sent to
-// another member.
+// The auth token exists only in a variable of this module. It is lost when the page closes. URLs are relative, because
+// `cairnctl console` serves everything below a secret path.
 
 let token = '';
 let userName = '';
 const REQUEST_TIMEOUT_MS = 5000;
+const REPORT_TIMEOUT_MS = 60000;
 
 export class ApiError extends Error {
   constructor(message, code) {
@@ -25,9 +26,9 @@ export class ApiError extends Error {
 
 export const user = () => userName;
 
-function headers(isOwn) {
+function headers() {
   const h = { 'Content-Type': 'application/json' };
-  if (isOwn && token) h.Authorization = token;
+  if (token) h.Authorization = token;
   return h;
 }
 
@@ -41,22 +42,24 @@ async function errorOf(response) {
   }
 }
 
-// Calls a gateway method. `origin` is '' for the member that served the page; other members do not get the token.
-export async function call(path, body = {}, { origin = '', ms = REQUEST_TIMEOUT_MS } = {}) {
+// Calls a gateway method.
+export async function call(path, body = {}) {
+  const sentToken = token;
   let response;
   try {
-    response = await fetch(`${origin}/v3/${path}`, {
-      method: 'POST', headers: headers(!origin), body: JSON.stringify(body), credentials: 'same-origin',
-      signal: AbortSignal.timeout(ms),
+    response = await fetch(`v3/${path}`, {
+      method: 'POST', headers: headers(), body: JSON.stringify(body), credentials: 'same-origin',
+      signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
     });
   } catch (e) {
-    throw new ApiError(e.name === 'TimeoutError' ? `no response within ${ms / 1000} s` : 'no response', 0);
+    throw new ApiError(e.name === 'TimeoutError' ? `no response within ${REQUEST_TIMEOUT_MS / 1000} s` : 'no response', 0);
   }
   if (response.ok) return response.json();
   const error = await errorOf(response);
+  if (error.wantsLogin && token !== sentToken) return call(path, body); // the user has logged in meanwhile
   const local = error.message.includes('serves only serializable reads') && serializable(path, body);
   if (!local) throw error;
-  return call(path, local, { origin, ms });
+  return call(path, local);
 }
 
 // Returns the serializable form of a read, which a standby needs, or null if it already has that form.
@@ -78,13 +81,13 @@ export function logOut() {
 }
 
 export async function about() {
-  const response = await fetch('/console/about', { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
+  const response = await fetch('console/about', { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
   return response.ok ? response.json() : { writes: false };
 }
 
 // Fetches the member's counters of the last hour, oldest first: [{at, writes, reads, fsyncs, fsyncSeconds}].
 export async function history() {
-  const response = await fetch('/console/history', { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
+  const response = await fetch('console/history', { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
   const now = Date.now();
   return (await response.json()).samples.map(([ageMs, writes, reads, fsyncs, fsyncUs]) => (
     { at: now - ageMs, writes, reads, fsyncs, fsyncSeconds: fsyncUs / 1e6 }));
@@ -92,8 +95,8 @@ export async function history() {
 
 // Opens a watch and passes each response to onMessage. Resolves when the stream ends, and throws if it fails.
 export async function watch(create, onMessage, signal) {
-  const response = await fetch('/v3/watch', {
-    method: 'POST', headers: headers(true), body: JSON.stringify({ create_request: create }), signal,
+  const response = await fetch('v3/watch', {
+    method: 'POST', headers: headers(), body: JSON.stringify({ create_request: create }), signal,
   });
   if (!response.ok) throw await errorOf(response);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -115,17 +118,25 @@ export async function watch(create, onMessage, signal) {
 
 const SAMPLE = /^([a-zA-Z_:][\w:]*)(?:\{(.*)\})? (\S+)$/;
 
-// Fetches /metrics. Returns a Map from metric name to [{labels, value}].
-export async function metrics(origin = '') {
-  let response;
-  try {
-    response = await fetch(`${origin}/metrics`, { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
-  } catch {
+async function textOf(url, ms, options = {}) {
+  const response = await fetch(url, { signal: AbortSignal.timeout(ms), ...options }).catch(() => {
     throw new ApiError('no response', 0);
-  }
+  });
   if (!response.ok) throw await errorOf(response);
+  return response.text();
+}
+
+export const metrics = () => textOf('metrics', REQUEST_TIMEOUT_MS);
+
+// Only `cairnctl console` serves these two. See src/programs/ctl/console.c.
+export const report = async () => JSON.parse(await textOf('console/report', REPORT_TIMEOUT_MS));
+export const decode = (bytes, before, showsSecrets) => textOf(`console/decode${showsSecrets ? '?secrets' : ''}`, REQUEST_TIMEOUT_MS,
+  { method: 'POST', body: new Blob([before || '', bytes]), headers: before ? { 'Before-Bytes': before.length } : {} });
+
+// Parses /metrics into a Map from metric name to [{labels, value}].
+export function familiesOf(text) {
   const families = new Map();
-  for (const line of (await response.text()).split('\n')) {
+  for (const line of text.split('\n')) {
     const m = line[0] === '#' ? null : SAMPLE.exec(line);
     if (!m) continue;
     const labels = {};

@@ -226,7 +226,9 @@ export class Keys {
 
   choose(kv) {
     const isNow = this.versions.firstChild.kv === kv;
-    this.value.replaceChildren(valueBox(bytesOf(kv.value), isNow ? '' : `, as of revision ${kv.mod_revision}`));
+    const previous = async () => bytesOf((await call('kv/range', { key: kv.key, revision: String(BigInt(kv.mod_revision) - 1n) })).kvs[0].value);
+    this.value.replaceChildren(valueBox(bytesOf(kv.value), isNow ? '' : `, as of revision ${kv.mod_revision}`,
+      this.context.cairnctl, kv.version !== '1' && previous));
     for (const li of this.versions.children) li.firstChild.setAttribute('aria-pressed', String(li.kv === kv));
   }
 

@@ -76,7 +76,7 @@ function onError(e) {
     at('live').className = 'live bad';
     return;
   }
-  if (e.wantsLogin) {
+  if (e.wantsLogin && !cairnctl) {
     if (user() || !wasPrompted) promptLogin();
     logOut();
     showUser();
@@ -132,9 +132,9 @@ document.addEventListener('keydown', (event) => {
   event.preventDefault();
 });
 
-const { writes, version } = await about().catch(() => ({ writes: false }));
+const { writes, version, cairnctl } = await about().catch(() => ({ writes: false }));
 at('version').textContent = version || '';
-const context = { writes, version, onError, onResponse };
+const context = { writes, version, cairnctl, onError, onResponse };
 pages = {
   overview: new Overview(at('overview'), context),
   keys: new Keys(at('keys'), context),

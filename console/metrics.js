@@ -21,11 +21,11 @@ export function meanOf(a, b, name, matches) {
 }
 
 // Estimates a quantile of a histogram's observations between the scrapes a and b, like Prometheus's
-// histogram_quantile. Returns null if there were none. The `outliers` largest observations never decide the result.
-export function quantileOf(a, b, name, quantile, { matches = () => true, outliers = 0 } = {}) {
-  const countIn = (families, le) => sum(families, `${name}_bucket`, (l) => l.le === le && matches(l));
+// histogram_quantile. Returns null if there were none.
+export function quantileOf(a, b, name, quantile) {
+  const countIn = (families, le) => sum(families, `${name}_bucket`, (l) => l.le === le);
   const upTo = (le) => countIn(b, le) - countIn(a, le);
-  const rank = Math.min(upTo('+Inf') * quantile, upTo('+Inf') - outliers);
+  const rank = upTo('+Inf') * quantile;
   if (!(rank > 0)) return null;
   let below = { bound: 0, n: 0 };
   for (const le of new Set(b.get(`${name}_bucket`).map((r) => r.labels.le))) {

@@ -1,20 +1,18 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The cluster overview page. It polls /metrics and the status of the member that served the page, and queries the
-// other members at their client URLs. If the browser cannot reach one, its state is derived from the serving member's
-// peer connections.
-import { call, history, idText, metrics } from './api.js';
+// The overview page. Under `cairnctl console`, it shows all members and the findings of `doctor`. On a member's own page,
+// it shows that member's conditions, and the others as that member sees them. It judges nothing itself.
+import { call, familiesOf, history, idText, metrics, report } from './api.js';
 import { Chart } from './charts.js';
 import { Costs } from './costs.js';
 import { clock, count, dateTime, el, pathNodes, rate, size, span, withCode } from './dom.js';
-import { DOCTOR_ONLY, failuresTolerated, findingsOf } from './findings.js';
 import { max, meanOf, quantileOf, sum } from './metrics.js';
 
 const POLL_INTERVAL_MS = 2000;
 const CHART_SPAN_MS = 3600000;
-const OTHER_MEMBER_TIMEOUT_MS = 2000;
+const REPORT_INTERVAL_MS = 5000;
 const FSYNC = 'etcd_disk_wal_fsync_duration_seconds';
-const SCOPE = `Run \`cairnctl doctor\` for what this page does not check: ${Object.values(DOCTOR_ONLY).join(', ')}, and a migration from etcd.`;
+const SCOPE = 'This page shows the conditions of one member. To check the whole cluster, run `cairnctl console`.';
 const STYLES = { critical: 'bad', warning: 'warn', note: 'note' };
 
 // ---- chart data ----
@@ -46,19 +44,33 @@ function sampleOf(before, now) {
 // ---- members ----
 
 // Returns the style and the title of the headline.
-function headlineOf(findings) {
-  const has = (name) => findings.some((f) => f.name === name);
-  const worst = findings[0]?.severity;
-  if (worst === 'critical') return ['bad', has('quorum_lost') ? 'Quorum lost' : 'Unhealthy'];
-  if (worst === 'warning') return ['warn', 'Needs attention'];
-  return has('metrics_unavailable') ? ['new', 'Partly checked'] : ['good', 'Healthy'];
+function headlineOf(findings, isCluster) {
+  const has = (value) => findings.some((f) => f.severity === value || f.identifier === value);
+  if (has('critical')) return ['bad', has('quorum_lost') ? 'Quorum lost' : 'Unhealthy'];
+  if (has('warning')) return ['warn', 'Needs attention'];
+  return has('metrics_unavailable') ? ['new', 'Partly checked'] : ['good', isCluster ? 'Healthy' : 'This member is healthy'];
+}
+
+// Both return {at, families, own, list, statuses, findings}. Findings have the form of `cairnctl doctor -w json`.
+async function queryCluster() {
+  const r = await report();
+  return { ...r, families: familiesOf(r.metrics), own: r.statuses.find((s) => s.header.member_id === r.own), findings: r.doctor.findings };
+}
+
+async function queryMember() {
+  const at = Date.now();
+  const [families, own, list] = await Promise.all([metrics().then(familiesOf), call('maintenance/status'), call('cluster/member/list')]);
+  const order = (f) => Object.keys(STYLES).indexOf(f.severity);
+  const findings = (families.get('cairn_condition') || []).filter((r) => r.value > 0)
+    .map(({ labels: l }) => ({ identifier: l.condition, severity: l.severity, what: l.summary, mend: l.action }));
+  return { at, families, own, list, statuses: [own], findings: findings.sort((a, b) => order(a) - order(b)) };
 }
 
 // Links to a finding's entry in docs/troubleshooting/doctor.md, which the member serves as text. A text fragment scrolls
 // to the heading; its syntax reserves "-".
 function entryLink(name) {
   const heading = encodeURIComponent(`### ${name}`).replaceAll('-', '%2D');
-  return el('a', { href: `/console/doctor.md#:~:text=${heading}`, target: '_blank', rel: 'noopener' }, name);
+  return el('a', { href: `console/doctor.md#:~:text=${heading}`, target: '_blank', rel: 'noopener' }, name);
 }
 
 function percent(share) {
@@ -74,18 +86,16 @@ function roleOf(m, leader, status) {
 export class Overview {
   constructor(root, context) {
     this.root = root;
-    this.context = context; // {writes, version, onError, onResponse}
+    this.context = context; // {writes, version, cairnctl, onError, onResponse}
     this.samples = [];
     this.leaders = [];
-    this.raftIndex = 0; // the highest of all members in the previous poll
-    this.origins = new Map(); // member ID -> the client URL that last responded
     this.shown = new Map();
     this.build();
     this.loadHistory().then(() => this.refresh());
   }
 
   async loadHistory() {
-    const counters = await history().catch(() => []); // without it, the charts start empty
+    const counters = this.context.cairnctl ? [] : await history().catch(() => []); // without it, the charts start empty
     this.samples = counters.slice(1).map((now, i) => sampleOf(counters[i], now));
   }
 
@@ -103,7 +113,7 @@ export class Overview {
     this.facts = el('article', { class: 'card' });
     this.history = el('article', { class: 'card' });
     this.backup = el('article', { class: 'card backup' });
-    this.root.append(this.head, this.notices, el('p', { class: 'muted scope' }, withCode(SCOPE)),
+    this.root.append(this.head, this.notices, this.context.cairnctl ? '' : el('p', { class: 'muted scope' }, withCode(SCOPE)),
       el('div', { class: 'grid four' }, this.charts.map(([c]) => c.node), this.space),
       this.members, el('div', { class: 'grid three' }, this.backup, this.facts, this.history), this.costs.node);
   }
@@ -119,14 +129,15 @@ export class Overview {
   async refresh() {
     const start = Date.now();
     try {
-      const [families, status, list] = await Promise.all([
-        metrics(), call('maintenance/status'), call('cluster/member/list')]);
-      this.addSample({ at: start, families }, status);
-      const members = await Promise.all(list.members.map((m) => this.queryMember(m, status, families)));
+      const state = await (this.context.cairnctl ? queryCluster() : queryMember());
+      const { findings, own, families } = state;
+      this.render(this.notices, findings, () => findings.filter((f) => !f.caused_by).map((f) => this.notice(f, findings)));
+      if (!own) throw Object.assign(new Error(), { code: 0 });
+      this.addSample(state, own);
       this.context.onResponse();
-      const backup = await this.queryBackup(families, status);
       this.root.classList.remove('stale');
-      this.draw(members, status, families, backup);
+      this.draw(state);
+      this.drawBackup(families.has('cairn_backup_is_shipping') && await call('cairn/backup').catch(() => ({})));
       this.drawCharts();
       await this.costs.refresh();
     } catch (e) {
@@ -135,7 +146,7 @@ export class Overview {
       this.drawError(e);
       this.drawCharts();
     }
-    setTimeout(() => this.refresh(), Math.max(200, POLL_INTERVAL_MS - (Date.now() - start)));
+    setTimeout(() => this.refresh(), Math.max(200, (this.context.cairnctl ? REPORT_INTERVAL_MS : POLL_INTERVAL_MS) - (Date.now() - start)));
   }
 
   drawCharts() {
@@ -149,6 +160,7 @@ export class Overview {
     // The counters start at zero when the member restarts, so the baseline must come from the same process.
     const startOf = (sample) => sum(sample.families, 'process_start_time_seconds');
     if (!this.first || startOf(this.first) !== startOf(now)) this.first = now;
+    if (this.before?.own?.header.member_id !== now.own?.header.member_id) [this.first, this.before] = [now, null];
     if (this.before) {
       this.samples.push(sampleOf(countersOf(this.before), countersOf(now)));
       this.rtt = (id) => meanOf(this.first.families, now.families, 'etcd_network_peer_round_trip_time_seconds',
@@ -162,69 +174,37 @@ export class Overview {
     this.leaders.splice(8);
   }
 
-  // Queries one member. Returns {member, status, families}; `status` is null if the member is unreachable.
-  async queryMember(member, own, families) {
-    if (member.ID === own.header.member_id) return { member, status: own, isOwn: true, families };
-    const urls = (member.clientURLs || []).filter((u) => /^https?:/.test(u));
-    const known = this.origins.get(member.ID);
-    for (const origin of known && urls.includes(known) ? [known] : urls) {
-      // With authentication enabled, the member may reject this request. Its metrics need no token.
-      const status = await call('maintenance/status', {}, { origin, ms: OTHER_MEMBER_TIMEOUT_MS })
-        .catch((e) => (e.code === 0 ? null : {}));
-      if (status) {
-        this.origins.set(member.ID, origin);
-        return { member, status, families: await metrics(origin).catch(() => new Map()) };
-      }
-      this.origins.delete(member.ID);
-    }
-    return { member, status: null };
-  }
-
-  draw(members, own, families, backup) {
+  draw({ list, statuses, own, families, findings }) {
+    const members = list.members || [];
     const leader = own.leader || '0';
     const isConnected = (m) => sum(families, 'etcd_network_active_peers', (l) => l.Remote === idText(m.ID)) > 0;
-    const rows = members.map(({ member, status, isOwn }) => {
+    const rows = members.map((member) => {
+      const status = statuses.find((s) => s.header.member_id === member.ID);
+      const isOwn = status === own;
       const state = status ? 'up' : !member.name ? 'new' : isConnected(member) ? 'seen' : 'down';
       return {
-        id: idText(member.ID), name: member.name || '', role: roleOf(member, leader, status), isOwn: Boolean(isOwn), status, state,
+        id: idText(member.ID), name: member.name || '', role: roleOf(member, leader, status), isOwn, status, state,
         isLearner: Boolean(member.isLearner), urls: member.clientURLs || [],
         rtt: isOwn || state === 'down' || !this.rtt ? null : this.rtt(idText(member.ID)),
       };
     });
     rows.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
-    this.names = new Map(members.map(({ member }) => [member.ID, member.name || idText(member.ID)]));
-    const scrapes = new Map(members.map((m) => [idText(m.member.ID), m.families]));
-    this.drawState(rows, leader, findingsOf({
-      members: rows.map((r) => ({ ...r, families: scrapes.get(r.id) || new Map() })),
-      own, backup, nameOf: (id) => this.nameOf(id), nowS: Date.now() / 1000,
-      // The other members are queried later than this one. Under load, their current index would make it seem to lag.
-      raftIndex: Math.max(this.raftIndex, Number(own.raftIndex || 0)),
-    }));
-    this.raftIndex = Math.max(...rows.map((r) => Number(r.status?.raftIndex || 0)));
+    this.names = new Map(members.map((member) => [member.ID, member.name || idText(member.ID)]));
+    this.drawState(rows, leader, findings);
     this.drawMembers(rows);
     this.drawSpace(own, families);
     this.drawHistory(families);
     this.drawFacts(own, families);
-    this.drawBackup(backup);
   }
 
   nameOf(id) {
     return this.names.get(id) || idText(id);
   }
 
-  // The backup status of the cluster; null without --backup-to. If members do not share their status, the leader uploads.
-  async queryBackup(families, own) {
-    if (!families.has('cairn_backup_is_shipping')) return null;
-    const here = await call('cairn/backup');
-    const origin = this.origins.get(own.leader);
-    if (here.uploader || !origin) return here;
-    return call('cairn/backup', {}, { origin, ms: OTHER_MEMBER_TIMEOUT_MS }).catch(() => here);
-  }
-
   drawState(rows, leader, findings) {
     const voters = rows.filter((r) => !r.isLearner).length;
-    const spare = failuresTolerated(rows);
-    const [style, title] = headlineOf(findings);
+    const spare = rows.filter((r) => !r.isLearner && ['up', 'seen'].includes(r.state)).length - (Math.floor(voters / 2) + 1);
+    const [style, title] = headlineOf(findings, this.context.cairnctl);
     // A member with a critical finding may respond and still be unable to acknowledge writes.
     const tolerance = spare === 0 ? 'If another member fails, writes stop.'
       : spare > 0 && style !== 'bad' ? `The cluster tolerates ${spare} ${spare === 1 ? 'failure' : 'failures'}.` : '';
@@ -232,7 +212,6 @@ export class Overview {
       : voters === 1 ? `${this.nameOf(leader)} is the only voting member, so the cluster tolerates no failure.`
         : `${this.nameOf(leader)} is the leader of ${voters} voting members. ${tolerance}`;
     this.drawHeadline(style, title, text);
-    this.render(this.notices, findings, () => findings.map((f) => this.notice(f)));
   }
 
   drawHeadline(style, title, text) {
@@ -240,28 +219,20 @@ export class Overview {
     this.render(this.head, [style, title, text], () => [el('h1', { class: style }, title), el('p', { class: 'muted' }, text)]);
   }
 
-  notice(f) {
-    const disarm = async (event) => {
-      event.target.disabled = true;
-      try {
-        await call('maintenance/alarm', { action: 'DEACTIVATE', ...f.alarm });
-      } catch (e) {
-        this.context.onError(e);
-        event.target.disabled = false;
-      }
-    };
+  notice(f, all) {
+    const textOf = (x) => withCode(`${x.member ? `${x.member}: ` : ''}${x.what}`);
+    const consequences = all.filter((x) => x.caused_by === f.identifier);
     return el('div', { class: `notice ${STYLES[f.severity]}`, role: f.severity === 'note' ? null : 'alert' },
       el('div', {},
-        el('p', {}, el('span', { class: 'severity' }, f.severity), ' ',
-          el('strong', {}, withCode(`${f.members.length ? `${f.members.join(', ')}: ` : ''}${f.text}`))),
-        f.action && el('p', {}, withCode(f.action)),
-        el('p', { class: 'muted reference' }, 'Troubleshooting: ', entryLink(f.name))),
-      f.alarm && this.context.writes && el('button', { type: 'button', onclick: disarm }, 'Disarm'));
+        el('p', {}, el('span', { class: 'severity' }, f.severity), ' ', el('strong', {}, textOf(f))),
+        f.mend && el('p', {}, withCode(f.mend)),
+        consequences.length > 0 && el('details', {}, el('summary', {}, 'Related findings'), consequences.map((x) => el('p', {}, textOf(x)))),
+        el('p', { class: 'muted reference' }, 'Troubleshooting: ', entryLink(f.identifier))));
   }
 
   drawMembers(rows) {
     const labels = { up: 'Up', seen: 'Connected', down: 'Unreachable', new: 'Not started' };
-    const tooltips = { seen: 'Connected to this member; this browser cannot reach its client URL' };
+    const tooltips = { seen: 'Connected to this member; its own status is unknown' };
     const cell = (title, ...content) => el('td', { 'data-title': title }, ...content);
     const row = (r) => {
       const s = r.status && r.status.header ? r.status : null;
@@ -286,7 +257,7 @@ export class Overview {
     const all = Number(own.dbSize || 0);
     const used = Number(own.dbSizeInUse || 0);
     const quota = Number(own.dbSizeQuota || sum(families, 'etcd_server_quota_backend_bytes') || 0);
-    const counted = max(families, 'cairn_db_used_bytes') ?? used; // unused space does not count against the quota
+    const counted = families.has('cairn_loop_stalls_total') ? used : all; // only etcd counts unused space against the quota
     this.render(this.space, [all, used, counted, quota], () => {
       const part = (name, n) => {
         const node = el('span', { class: name });
@@ -298,7 +269,7 @@ export class Overview {
         quota > 0 && el('div', { class: 'bar', role: 'img', 'aria-label': `${size(all)} of ${size(quota)}` },
           part('used', used), part('free', Math.max(0, all - used))),
         el('p', { class: 'muted' }, quota > 0 ? `${percent(counted / quota)} of the ${size(quota)} quota is used.` : 'No quota is set.'),
-        all - used > all / 20 && el('p', { class: 'muted' }, `${size(all - used)} is unused. The file shrinks automatically to the peak usage of the last hour.`)];
+        all - used > all / 20 && el('p', { class: 'muted' }, `${size(all - used)} is unused.`)];
     });
   }
 
@@ -318,7 +289,7 @@ export class Overview {
     const lagS = max(families, 'cairn_standby_lag_seconds') ?? null;
     const lag = lagS === null ? 'unknown' : `${count(max(families, 'cairn_standby_lag_revisions'))} revisions, at most ${span(lagS)}`;
     const facts = [
-      ['Cairn version', this.context.version || '–'],
+      [this.context.cairnctl ? 'cairnctl version' : 'Cairn version', this.context.version || '–'],
       ['Revision', count(Number(own.header.revision))],
       ...(families.has('cairn_standby_following') ? [['Standby lag', lag]] : []),
       ['Keys', count(sum(families, 'etcd_debugging_mvcc_keys_total') || 0)],
@@ -363,7 +334,7 @@ export class Overview {
 
   drawError(e) {
     const [title, text] = e.wantsLogin ? ['Login required', 'Authentication is enabled on this cluster.']
-      : e.code === 0 ? ['This member is not responding', 'The data below is out of date. The console keeps retrying.']
+      : e.code === 0 ? [this.context.cairnctl ? 'No response' : 'This member is not responding', 'The data below is out of date. The console keeps retrying.']
         : ['This member rejected the request', e.message];
     this.root.classList.add('stale');
     this.drawHeadline(e.wantsLogin ? 'new' : 'bad', title, text);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The value viewer: shows a value as JSON, text or hex, always in a text node.
-import { utf8 } from './api.js';
+// The value viewer: shows a value as YAML, JSON, text or hex, always in a text node.
+import { decode, utf8 } from './api.js';
 import { count, el, size } from './dom.js';
 
 const SHOWN_MAX = 100000; // characters shown until the user expands the value
@@ -62,11 +62,19 @@ function viewsOf(bytes) {
   return isJson(text) ? { JSON: () => indent(text), ...views } : views;
 }
 
-export function valueBox(bytes, note = '') {
-  const views = viewsOf(bytes);
+const headOf = (bytes) => String.fromCharCode(...bytes.subarray(0, 40));
+export const isSecret = (bytes) => /^k8s\0.{4}v1..Secret|^{"kind":"Secret"/s.test(headOf(bytes));
+
+// `decodes` says that cairnctl serves the page. `previous` is a function that returns the value before this one, if there is one.
+export function valueBox(bytes, note, decodes, previous) {
+  const views = {
+    ...(decodes && /^k8s[\0:]|^{"(apiVersion|kind)"/.test(headOf(bytes)) && { YAML: () => decode(bytes) }),
+    ...(decodes && isSecret(bytes) ? { 'Reveal data': () => decode(bytes, null, true) } : viewsOf(bytes)),
+    ...(decodes && previous && { Changes: async () => decode(bytes, await previous()) }),
+  };
   const box = el('pre', { class: 'value', tabindex: 0, 'aria-label': 'Value' });
-  const show = (name) => {
-    const text = views[name]();
+  const show = async (name) => {
+    const text = await Promise.resolve(views[name]()).catch((e) => e.message);
     const more = text.length > SHOWN_MAX && el('button', {
       type: 'button', onclick: () => box.replaceChildren(text),
     }, `Show all ${count(text.length)} characters`);

@@ -3,12 +3,13 @@
 // The watch page: a live list of events. It redraws at most once per animation frame and keeps ROWS_MAX events.
 import { base64Of, bytesOf, idText, keyOf, keyText, prefixEnd, watch } from './api.js';
 import { clock, count, el, pathNodes } from './dom.js';
-import { valueBox } from './value.js';
+import { isSecret, valueBox } from './value.js';
 
 const ROWS_MAX = 300;
 const SNIPPET = 160;
 
 function snippet(bytes) {
+  if (isSecret(bytes)) return 'Secret';
   const text = keyText(bytes.subarray(0, SNIPPET)).replace(/(\\x0a|\\x20|\\x09)+/g, ' ');
   return text + (bytes.length > SNIPPET ? '…' : '');
 }
@@ -111,8 +112,9 @@ export class Watch {
     const open = (e) => {
       if (!e.target.open || more.firstChild) return;
       more.append(el('p', { class: 'muted' }, `Revision ${count(Number(kv.mod_revision))}${
-        kv.lease ? `, lease ${idText(kv.lease)}` : ''}`), valueBox(value, isDelete ? ', before deletion' : ''));
-      if (old && !isDelete) more.append(valueBox(bytesOf(old.value), ', previous value'));
+        kv.lease ? `, lease ${idText(kv.lease)}` : ''}`), valueBox(value, isDelete ? ', before deletion' : '',
+        this.context.cairnctl, old && !isDelete && (() => bytesOf(old.value))));
+      if (old && !isDelete) more.append(valueBox(bytesOf(old.value), ', previous value', this.context.cairnctl));
     };
     return el('li', {}, el('details', { ontoggle: open }, el('summary', {},
       el('time', {}, clock(at)), el('span', { class: `kind ${kind}` }, kind),

@@ -91,7 +91,7 @@ groups:
       - alert: cairnCondition
         expr: >-
           cairn_condition{severity=~"warning|critical",
-            condition!~"no_leader|backup_problem|disk_stalled|certificate_expired|corrupt_pages_.*"} == 1
+            condition!~"no_leader|backup_problem|network_slow|frequent_leader_changes|file_descriptors_high|certificate_(expir.*|renewal_urgent)"} == 1
         for: 1m
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.instance }}: {{ $labels.summary }}"
@@ -216,31 +216,6 @@ groups:
           summary: "{{ $labels.job }}: p99 database commit latency is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
           description: "The disk is too slow, or another program writes heavily to it. Move the data directory to a faster or dedicated disk."
           runbook: docs/troubleshooting/alerts.md#etcdhighcommitdurations
-      - alert: cairnDiskStalled
-        expr: cairn_disk_stalled_seconds > 5
-        labels:
-          severity: critical
-        annotations:
-          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} has been stalled for {{ $value | humanizeDuration }}"
-          description: "No write to {{ $labels.data_dir }} becomes durable. Check the disk. The member resumes when the disk responds again."
-          runbook: docs/troubleshooting/alerts.md#cairndiskstalled
-      - alert: cairnDiskDamages
-        expr: cairn_db_corrupt_pages_total > 0
-        labels:
-          severity: warning
-        annotations:
-          summary: "{{ $labels.job }}: the disk of {{ $labels.instance }} returned {{ $value }} corrupt database page(s)"
-          description: "The member repairs pages automatically where possible. Replace the disk of {{ $labels.data_dir }} before it corrupts more data."
-          runbook: docs/troubleshooting/alerts.md#cairndiskdamages
-      - alert: cairnDatabaseLost
-        expr: cairn_db_unrepaired_pages > 0
-        for: 5m
-        labels:
-          severity: critical
-        annotations:
-          summary: "{{ $labels.job }}: {{ $labels.instance }} has {{ $value }} corrupt database page(s) that are not repaired"
-          description: "Reads that need them fail. Restart the member, so that it fetches another member's database. Restore a single-member cluster from a backup."
-          runbook: docs/troubleshooting/alerts.md#cairndatabaselost
 
   - name: space
     rules:

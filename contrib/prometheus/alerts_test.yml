@@ -21,7 +21,6 @@ tests:
       - {series: 'etcd_mvcc_db_total_size_in_bytes{job="cairn", instance="m1"}', values: '400000000+1000x300'}
       - {series: 'etcd_mvcc_db_total_size_in_use_in_bytes{job="cairn", instance="m1"}', values: '300000000+1000x300'}
       - {series: 'etcd_server_quota_backend_bytes{job="cairn", instance="m1"}', values: '2147483648x300'}
-      - {series: 'cairn_disk_stalled_seconds{job="cairn", instance="m1"}', values: '0x300'}
       - {series: 'cairn_backup_lag_seconds{job="cairn", instance="m1", store="s"}', values: '3x300'}
       - {series: 'cairn_backup_is_shipping{job="cairn", instance="m1", store="s"}', values: '1x300'}
       - {series: 'cairn_backup_is_shipping{job="cairn", instance="m2", store="s"}', values: '0x300'}
@@ -121,26 +120,7 @@ tests:
           - {labels: '{alertname="etcdHighNumberOfFailedGRPCRequests", grpc_method="Txn", severity="critical"}', value: 1}
           - {labels: '{alertname="etcdGRPCRequestsSlow", grpc_method="Range", severity="critical"}', value: 1}
 
-  - name: corrupt pages
-    interval: 1m
-    input_series:
-      - {series: 'cairn_db_corrupt_pages_total{job="cairn", instance="m1"}', values: '3x20'}
-      - {series: 'cairn_db_unrepaired_pages{job="cairn", instance="m1"}', values: '0x8 3 0x10'}
-      - {series: 'cairn_db_corrupt_pages_total{job="cairn", instance="m2"}', values: '1x20'}
-      - {series: 'cairn_db_unrepaired_pages{job="cairn", instance="m2"}', values: '1x20'}
-      - {series: 'cairn_db_corrupt_pages_total{job="cairn", instance="m3"}', values: '1x20'}
-      - {series: 'cairn_db_unrepaired_pages{job="cairn", instance="m3"}', values: '1x20'}
-    promql_expr_test:
-      - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing"})
-        eval_time: 9m
-        exp_samples:
-          - {labels: '{alertname="cairnDiskDamages", instance="m1", severity="warning"}', value: 1}
-          - {labels: '{alertname="cairnDiskDamages", instance="m2", severity="warning"}', value: 1}
-          - {labels: '{alertname="cairnDatabaseLost", instance="m2", severity="critical"}', value: 1}
-          - {labels: '{alertname="cairnDiskDamages", instance="m3", severity="warning"}', value: 1}
-          - {labels: '{alertname="cairnDatabaseLost", instance="m3", severity="critical"}', value: 1}
-
-  - name: slow and stalled disks
+  - name: slow disks
     interval: 1m
     input_series:
       - {series: 'etcd_disk_wal_fsync_duration_seconds_bucket{job="cairn", instance="m1", le="0.512"}', values: '0+90x60'}
@@ -152,7 +132,6 @@ tests:
       - {series: 'etcd_disk_backend_commit_duration_seconds_bucket{job="cairn", instance="m1", le="0.128"}', values: '0+1x60'}
       - {series: 'etcd_disk_backend_commit_duration_seconds_bucket{job="cairn", instance="m1", le="0.512"}', values: '0+9x60'}
       - {series: 'etcd_disk_backend_commit_duration_seconds_bucket{job="cairn", instance="m1", le="+Inf"}', values: '0+9x60'}
-      - {series: 'cairn_disk_stalled_seconds{job="cairn", instance="m3"}', values: '0x20 60+60x39'}
     promql_expr_test:
       - expr: count by (alertname, instance, severity) (ALERTS{alertstate="firing"})
         eval_time: 30m
@@ -161,7 +140,6 @@ tests:
           - {labels: '{alertname="etcdHighFsyncDurations", instance="m2", severity="warning"}', value: 1}
           - {labels: '{alertname="etcdHighFsyncDurations", instance="m2", severity="critical"}', value: 1}
           - {labels: '{alertname="etcdHighCommitDurations", instance="m1", severity="warning"}', value: 1}
-          - {labels: '{alertname="cairnDiskStalled", instance="m3", severity="critical"}', value: 1}
 
   - name: full, growing and fragmented databases
     interval: 1m

@@ -4,6 +4,7 @@
 
 The watcher and the lease holders are etcd's own etcdctl. A row is marked, and the exit status is 1, if Cairn has more
 failed writes or expired leases, loses a watch that etcd keeps, or has a gap that is longer by more than two election timeouts.
+The same holds if the first finding of `cairnctl doctor` does not name the fault.
 """
 import argparse
 import concurrent.futures
@@ -31,10 +32,11 @@ def run(build, title, binary, ctl, keep):
 def row(title, ours, theirs):
     """Returns (whether Cairn is worse, the line)."""
     is_worse = (ours.failed > theirs.failed or ours.expired > theirs.expired or (ours.watch, theirs.watch) == ('ended', 'complete')
-                or ours.gap_s > theirs.gap_s + GAP_TOLERANCE_S or 'not back' in ours.remark)
+                or ours.gap_s > theirs.gap_s + GAP_TOLERANCE_S or 'not back' in ours.remark
+                or ours.finding not in gray_failures.FAULTS[title][1]['finding'].split())
     cells = [[f'{r.failed} of {r.writes}', f'{r.gap_s:.1f}', r.elections, r.expired, r.watch, r.remark] for r in (ours, theirs)]
     pairs = [f'{a} / {b}' if a != '' else '' for a, b in zip(*cells)]
-    return is_worse, f'| {"**worse:** " * is_worse}{title} | {" | ".join(pairs)} |'
+    return is_worse, f'| {"**worse:** " * is_worse}{title} | {" | ".join(pairs)} | {ours.finding} |'
 
 
 def main():
@@ -47,8 +49,8 @@ def main():
     build, status = (ROOT / args.build).resolve(), 0
     etcd = reference.programs(build, '3.7')
     titles = [title for title, (f, _) in gray_failures.FAULTS.items() if not args.only or f.__name__ in args.only.split(',')]
-    print('| fault (each cell: Cairn / etcd) | failed writes | longest gap, s | new terms | expired leases | watch | remark |')
-    print('|---' * 7 + '|', flush=True)
+    print('| fault (each cell: Cairn / etcd) | failed writes | longest gap, s | new terms | expired leases | watch | remark | first finding |')
+    print('|---' * 8 + '|', flush=True)
     with concurrent.futures.ProcessPoolExecutor(args.jobs, max_tasks_per_child=1) as pool:
         runs = {title: [pool.submit(run, build, title, binary, etcd['etcdctl'], args.keep) for binary in (None, etcd['etcd'])]
                 for title in titles}

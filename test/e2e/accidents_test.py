@@ -114,4 +114,4 @@ def test_an_unmounted_wal_directory_is_not_a_lost_member(t):
     (t.dir / 'wal').rename(t.dir / 'elsewhere')
     (t.dir / 'wal').mkdir()
     log = m.failed_start()
-    assert 'there is no WAL in' in log and 'member replace' not in log, log[-3000:]
+    assert 'there is no WAL in' in log and 'replace the member' not in log, log[-3000:]

@@ -83,11 +83,11 @@ def test_metrics_and_doctor_follow_reloads(t):
         install(certs, 'ca.crt', *bundle)
         until(f'the metrics {days}', lambda: days_of(url) == {'server leaf 1': 2, **days})
         report = json.loads(s.tool('doctor', '-w', 'json', ok=False)[0])
-        assert [(f['severity'], f['what']) for f in report['findings'] if f['check'] == 'certificate'] == findings
+        assert [(f['severity'], f['what']) for f in report['findings'] if f['check'].startswith('certificate')] == findings
 
     expect(['root.crt'], {'server ca 1': 3650}, [])  # a new certificate needs no renewal, even if it is short-lived
     certs.cert('old', 'old').backdate('old', -355, 10)
     expect(['root.crt', 'old.crt'], {'server ca 1': 3650, 'server ca 2': 10},
-           [('warning', 'its CA for clients expires in 10 days')])
+           [('warning', 'a certificate needs renewal soon: its server CA expires in 10 days')])
     certs.backdate('old', -366, -1)
     expect(['old.crt', 'root.crt'], {'server ca 2': 3650}, [])

@@ -2,23 +2,32 @@
 
 Rows that need a long setup are triggered by the test that already has it; test_every_condition_is_tested finds them."""
 import json
+import os
 import pathlib
 import re
+import resource
+import signal
 import subprocess
+import time
 import urllib.request
 
+import pytest
+
+from api import KV
 from cairn_test import HANG_S, ROOT, until
 from cluster import Cluster, Member
-from conditions import TABLE, active_conditions, expect_cleared, expect_condition
+from conditions import SLOW_MACHINE, TABLE, active_conditions, expect_cleared, expect_condition
+from gray_failures import FAULTS
+from grpc_client import Client
+from installed import Installed
 from process_faults import clock_ahead
-from tls_server import Certs
-
-BUSY_MACHINE_CONDITIONS = {'disk_stalled', 'cpu_starved'}
+from tls_server import Certs, TlsServer
 
 
 def test_every_condition_is_tested(t):
     text = ''.join(path.read_text() for path in (ROOT / 'test/e2e').glob('*_test.py'))
     tested = set(re.findall(r"expect_condition\([^,]+, '(\w+)'", text))
+    tested |= {options['finding'].split()[0] for _, options in FAULTS.values()} & set(TABLE)  # `make gray-failures` checks these
     assert tested == set(TABLE), tested ^ set(TABLE)
 
 
@@ -32,9 +41,9 @@ def test_the_table_is_complete(t):
 
 def test_every_condition_has_an_alert(t):
     rules = (ROOT / 'contrib/prometheus/alerts.yml').read_text()
-    own_rules = {'no_leader': 'etcdNoLeader', 'backup_problem': 'cairnBackupProblem', 'disk_stalled': 'cairnDiskStalled',
-                 'corrupt_pages_found': 'cairnDiskDamages', 'corrupt_pages_unrepaired': 'cairnDatabaseLost',
-                 'certificate_expired': 'cairnCertificateExpiring'}
+    own_rules = {'no_leader': 'etcdNoLeader', 'backup_problem': 'cairnBackupProblem', 'file_descriptors_high': 'cairnFewDescriptorsLeft',
+                 'network_slow': 'etcdMemberCommunicationSlow', 'frequent_leader_changes': 'etcdHighNumberOfLeaderChanges',
+                 **{f'certificate_{name}': 'cairnCertificateExpiring' for name in ('expired', 'expiring', 'renewal_urgent')}}
     excluded = re.search(r'condition!~"(.*?)"', rules)[1]
     for name in TABLE:
         assert not re.fullmatch(excluded, name) or f'alert: {own_rules[name]}\n' in rules, name
@@ -48,7 +57,7 @@ def set_alarm(s, action, alarm):
 def test_alarms(t):
     """The alarms name a member that is not in the cluster, which `doctor` used to overlook."""
     s = t.server().start()
-    assert active_conditions(s) <= BUSY_MACHINE_CONDITIONS
+    assert active_conditions(s) <= SLOW_MACHINE
     set_alarm(s, 'ACTIVATE', 'NOSPACE')
     expect_condition(s, 'alarm_nospace')
     assert s.get('/health?exclude=NOSPACE')[0] == 200
@@ -107,6 +116,68 @@ def test_expired_certificate(t):
     s.env = clock_ahead(t, 400 * 86400)
     findings = expect_condition(s.start(), 'certificate_expired')
     assert 'the peer certificate' in findings[0]['what'], findings
+
+
+def test_expiring_certificate(t):
+    certs = Certs(t).server().backdate('server', -355, 10)
+    s = with_peer_tls(t, certs).start()
+    expect_condition(s, 'certificate_expiring')
+    certs.backdate('server', -360, 5)
+    assert 'expires in 5 days' in expect_condition(s, 'certificate_renewal_urgent')[0]['what']
+
+
+def test_leader_changes_and_a_pause(t):
+    c = Cluster(t, size=2).start()
+    for _ in range(4):
+        leader = c.leader()
+        c.ctl('move-leader', next(m.name for m in c.members if m is not leader))
+    expect_condition(leader, 'frequent_leader_changes')
+    leader.process.send_signal(signal.SIGSTOP)
+    time.sleep(3.5)
+    leader.process.send_signal(signal.SIGCONT)
+    c.wait()
+    expect_condition(leader, 'process_paused')
+
+
+def test_few_file_descriptors(t):
+    s = t.server().start()
+    resource.prlimit(s.process.pid, resource.RLIMIT_NOFILE, (200, 200))
+    clients = []
+    while len(os.listdir(f'/proc/{s.process.pid}/fd')) < 170 and len(clients) < 200:
+        clients.append(Client(s.client_port))
+        clients[-1].call(KV + 'Range', key=b'a')
+    expect_condition(s, 'file_descriptors_high')
+
+
+def test_locked_out_client(t):
+    certs = Certs(t).server().cert('client', 'root').cert('api', 'kube-apiserver')
+    http = t.server(name='metrics')  # only its address is used
+    s = TlsServer(t, certs, '--listen-metrics-urls', http.url).start()
+    api = [t.bin('cairnctl'), '--endpoints', s.url, *certs.flags('api')]
+    s.tool('user', 'add', 'root', '--no-password')
+    s.tool('put', 'a', '1')
+    t.processes.append(watcher := subprocess.Popen([*api, 'watch', 'a', '--rev=1'], stdout=subprocess.PIPE))
+    watcher.stdout.readline()
+    _, err, rc = s.tool('auth', 'enable', ok=False)
+    assert rc == 1 and '"kube-apiserver" is connected' in err and t.run([*api, 'get', 'a']), err
+    s.tool('auth', 'enable', '--force')
+    for _ in range(5):
+        t.run([*api, 'get', 'a'], ok=False)
+    assert 'kube-apiserver' in expect_condition(s, 'client_locked_out', http, s.tool)[0]['what']
+    s.tool('user', 'add', 'kube-apiserver', '--no-password')
+    s.tool('user', 'grant-role', 'kube-apiserver', 'root')
+    assert t.run([*api, 'get', 'a']) and 'client_locked_out' not in active_conditions(http)
+
+
+@pytest.mark.nightly
+def test_a_healthy_cluster_logs_no_warning(t):
+    r = Installed(t)
+    r.start_all()
+    time.sleep(10)
+    before = {name: len(r.site[name].log()) for name in r.members}
+    for _ in range(20):
+        r.admin('for i in $(seq 30); do cairnctl put k$i v; cairnctl get k --prefix; sleep 1; done')
+    assert not [line for name, start in before.items() for line in r.site[name].log()[start:].splitlines() if re.search('(?i)warn|error', line)]
 
 
 def test_memory_limit(t):

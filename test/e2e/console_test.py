@@ -11,6 +11,8 @@ import time
 import urllib.parse
 import urllib.request
 
+import pytest
+
 from browser import Browser
 from cairn_test import ROOT, until
 from cluster import Cluster
@@ -43,7 +45,31 @@ def open_console(t, s, fragment=''):
     return b
 
 
+class LocalConsole:
+    """Runs `cairnctl console`. `url` ends with the token."""
+
+    def __init__(self, t, flags):
+        t.processes.append(p := subprocess.Popen([t.bin('cairnctl'), 'console', *flags], stdout=subprocess.PIPE, text=True))
+        self.url = p.stdout.readline().removesuffix('/console\n')
+        self.client_port, self.path = urllib.parse.urlsplit(self.url).port, urllib.parse.urlsplit(self.url).path
+
+
 # ---- access control (no browser needed) ----
+
+def test_access_to_cairnctl_console(t):
+    s = t.server().start()
+    local = LocalConsole(t, ['--endpoints', s.url])
+    for path in ('/console', '/console/main.js', '/console/report', '/v3/kv/range'):
+        assert fetch(local, path).status == fetch(local, f'/{"0" * 32}{path}').status == 403
+        for headers in ({'Host': f'evil.example:{local.client_port}'}, {'Origin': 'http://127.0.0.1:1'}, {'Origin': 'null'}):
+            assert fetch(local, local.path + path, **headers).status == 403
+    write = [{'request_put': {'key': 'YQ=='}}]
+    for path, body in (('kv/put', {'key': 'YQ=='}), ('auth/enable', {}), ('kv/txn', {'success': write}), ('kv/txn', {'failure': write}),
+                       ('kv/txn', {'success': [{'request_txn': {'success': write}}]})):
+        with pytest.raises(OSError, match='403'):
+            post(local, path, body)
+    assert post(local, 'kv/range', {'key': 'YQ=='})['header']['revision'] == '1'
+
 
 def test_headers(t):
     s = t.server().start()
@@ -51,7 +77,7 @@ def test_headers(t):
     policy = a.header('Content-Security-Policy')
     assert a.status == 200 and a.header('Content-Type') == 'text/html; charset=utf-8', a
     for part in ("default-src 'none'", "script-src 'self'", "frame-ancestors 'none'", "base-uri 'none'",
-                 f"connect-src 'self' {s.url}"):
+                 "connect-src 'self'"):
         assert part in policy.split('; '), policy
     assert 'unsafe' not in policy and '*' not in policy, policy
     assert a.header('Set-Cookie') is None and a.header('Access-Control-Allow-Origin') is None, a
@@ -93,20 +119,44 @@ def test_flags_that_enable_the_console(t):
 
 # ---- content ----
 
-def test_conditions_of_another_member(t):
+def test_conditions(t):
     c = Cluster(t)
     c.members[1].args = ['--memory-limit', '100000']
-    b = open_console(t, c.start().members[0])
-    b.wait_text('Needs attention')
+    b = open_console(t, LocalConsole(t, c.start().flags(c.members[:1])))
     b.wait_text('m2: this member is above its memory limit')
+    b.open(f'{c.members[1].url}/console/')
+    b.wait_text('Needs attention')
+    b.wait_text('this member is above its memory limit')
+    b.wait_text('cairnctl console', '.scope')
+
+
+@pytest.mark.parametrize('version', [None, pytest.param('3.5', marks=pytest.mark.nightly), pytest.param('3.7', marks=pytest.mark.nightly)])
+def test_kubernetes_values(t, version):
+    s = t.server(binary=version and t.reference(version)['etcd']).start()
+    for password in ('b25l', 'dHdv'):
+        put(s, 's', json.dumps({'kind': 'Secret', 'metadata': {}, 'data': {'p': password}}, separators=(',', ':')))
+    b = open_console(t, LocalConsole(t, ['--endpoints', s.url, '--write']), '#keys//s')
+    b.wait_text('  p: <hidden>', '.value')
+    b.click_text('Changes')
+    b.wait_text('+   p: <hidden, changed>', '.value')
+    b.click_text('Reveal data')
+    b.wait_text('p: dHdv', '.value')
+    b.click_text('Delete')
+    b.click_text('Confirm deletion')
+    until('the key is deleted', lambda: not s.ctl('get', 's')[0])
+    b.run("location.hash = '#watch'")
+    b.click_text('Watch')
+    until('an event is shown', lambda: put(s, 'watched', 'v') and 'watched' in b.text('.stream'))
+    b.run("location.hash = ''")
+    b.wait_text('is the only voting member')
 
 
 def test_overview(t):
     c = Cluster(t).start()
     leader = c.leader()
     s = next(m for m in c.members if m is not leader)
-    b = open_console(t, s)
-    b.wait_text('Healthy')
+    b = open_console(t, LocalConsole(t, c.flags([s])))
+    b.wait_text(f'{leader.name} is the leader')
     rows = b.wait("[...document.querySelectorAll('tbody tr')].map((r) => r.innerText).join('|')")
     assert all(m.name in rows and m.url in rows for m in c.members) and rows.count('Leader') == 1, rows
     b.wait("[...document.querySelectorAll('.dot.up')].length === 3")
@@ -116,9 +166,8 @@ def test_overview(t):
     leader.kill()
     b.wait_text(f'{leader.name}: is unreachable', '.findings')
     b.wait_text(f'cairnctl member replace {leader.name}', '.findings')
-    b.wait_text('clock skew', '.scope')
     path, heading = b.wait("""document.querySelector('.findings a[href$=member_unreachable]').getAttribute('href')""").split('#:~:text=')
-    assert f'\n{urllib.parse.unquote(heading)}\n' in s.get(path)[1]
+    assert f'\n{urllib.parse.unquote(heading)}\n' in s.get('/' + path)[1]
     assert not b.run("document.querySelector('h1').classList.contains('good')")
     b.wait("document.querySelectorAll('.events li').length > 1")
     next(m for m in c.members if m not in (s, leader)).kill()
@@ -126,99 +175,8 @@ def test_overview(t):
     b.wait_text('Quorum lost', 'h1')
     assert 'cairnutl recover' in b.text('.findings') and 'member replace' not in b.text('.findings')
     s.kill()
-    b.wait_text('This member is not responding')
-
-
-def test_findings(t):
-    """Derives doctor's findings from the metrics of Cairn and etcd members."""
-    b = open_console(t, t.server().start())
-
-    def findings(values, errors=(), backup=None, **member):
-        """`values` maps metric names to the value, or to (value, labels)."""
-        rows = [[name, [dict(zip(('value', 'labels'), v if isinstance(v, tuple) else (v, {})))]] for name, v in values.items()]
-        member = json.dumps({'name': 'm1', 'state': 'up', 'status': {}, **member})
-        return b.run(f"""import('/console/findings.js').then(({{ findingsOf }}) => findingsOf({{
-          members: [{{ ...{member}, families: new Map([['up', []], ...{json.dumps(rows)}]) }}],
-          own: {{ errors: {json.dumps(errors)}, header: {{ cluster_id: '1' }} }},
-          backup: {json.dumps(backup)}, nameOf: () => 'm1', nowS: 1000,
-          raftIndex: 5000,
-        }}).map((f) => `${{f.severity}} ${{f.name}}`))""")
-
-    def condition(name, severity):
-        return {'cairn_condition': (1, {'condition': name, 'severity': severity})}
-    expiry = 'cairn_certificate_expiry_timestamp_seconds'
-    quota = {'etcd_server_quota_backend_bytes': 100, 'etcd_mvcc_db_total_size_in_bytes': 99}
-    cairn = {**quota, 'cairn_loop_stalls_total': 0}
-    backup_problem = condition('backup_problem', 'warning')
-    for values, expected in (
-            ({expiry: 30 * 86400}, []), ({expiry: 10 * 86400}, ['warning certificate_expiring']),
-            ({expiry: 86400}, ['critical certificate_expiring']),
-            (quota, ['critical quota_nearly_full']), (cairn, []),
-            ({**cairn, 'cairn_db_used_bytes': 85}, ['warning quota_usage_high']),
-            ({'cairn_db_corrupt_pages_total': 1, 'cairn_db_unrepaired_pages': 0}, ['warning corrupt_pages_found']),
-            ({'cairn_db_unrepaired_pages': 1, **condition('corrupt_pages_found', 'warning')}, ['critical corrupt_pages_unrepaired']),
-            ({'etcd_server_has_leader': 0}, ['critical no_leader']),
-            ({'etcd_server_has_leader': 0, **condition('data_files_lost', 'critical')}, ['critical data_files_lost']),
-            (backup_problem, ['warning backup_problem'])):
-        assert findings(values) == expected, values
-    assert findings({}, status={'header': {'cluster_id': '2'}, 'leader': '1'}) == ['critical cluster_id_mismatch']
-    assert findings({}, status={'raftAppliedIndex': '4500'}) == []
-    assert findings({}, status={'raftAppliedIndex': '1'}) == ['warning member_lagging']
-    assert findings({}, status={'raftAppliedIndex': '1'}, isLearner=True) == [
-        'critical quorum_lost', 'warning learner_catching_up']  # the only member is not a voter
-    assert findings({}, errors=['memberID:1 alarm:NOSPACE ']) == ['critical alarm_nospace']
-    stopped = {'findings': [{'problem': 'log-stopped', 'severity': 'critical'}]}
-    assert findings(backup_problem, backup=stopped) == ['critical log-stopped']
-
-
-def test_latency_findings(t):
-    """A few slow samples are no finding, and fast peers do not hide a slow one."""
-    b = open_console(t, t.server().start())
-
-    def findings(name, *series):
-        """Each series is (fast samples, slow samples)."""
-        families = [[f'{name}_count', [{'labels': {'To': i}, 'value': sum(s)} for i, s in enumerate(series)]],
-                    [f'{name}_bucket', [{'labels': {'To': i, 'le': le}, 'value': n} for i, s in enumerate(series)
-                                        for le, n in (('0.01', s[0]), ('9', sum(s)), ('+Inf', sum(s)))]]]
-        return b.run(f"""import('/console/findings.js').then(({{ findingsOf }}) => findingsOf({{
-          members: [{{ name: 'm1', state: 'up', status: {{}}, families: new Map({json.dumps(families)}) }}], own: {{}},
-        }}).map((f) => f.name))""")
-    network, disk = 'etcd_network_peer_round_trip_time_seconds', 'etcd_disk_wal_fsync_duration_seconds'
-    assert findings(network, (27, 1)) == findings(disk, (96, 4)) == []
-    assert findings(network, (1000, 0), (985, 15)) == ['network_slow'] and findings(disk, (95, 5)) == ['disk_slow']
-
-
-def test_findings_agree_with_doctor(t):
-    """Names and severities are doctor's, and the console has each warning or states that it lacks it."""
-    script = (ROOT / 'console/findings.js').read_text()
-    console = set(re.findall(r"name: '(\w+)',(?: group: '\w+',)? severity: '(\w+)'", script))
-    console |= {(name, 'critical') for name in re.findall(r"\['(alarm_\w+)'", script)}
-    doctor = {(name, severity.lower()) for severity, name in re.findall(
-        r'DOCTOR_(CRITICAL|WARNING|NOTE), "(\w+)"', (ROOT / 'src/programs/ctl/doctor_checks.c').read_text())}
-    assert console <= doctor, console - doctor
-    listed = set(re.findall(r'(\w+):', re.search(r'DOCTOR_ONLY = {(.*?)}', script, re.S)[1]))
-    own_requests = {'endpoint_unreachable', 'member_list_unavailable', 'conditions_unavailable'}  # that doctor makes
-    assert {name for name, severity in doctor - console if severity != 'note'} == listed | own_requests
-    steps = re.search(r'quorum_steps\[\] = {(.*?)}', (ROOT / 'src/programs/ctl/doctor.c').read_text(), re.S)[1]
-    assert re.findall(r'"(.*?)"', steps) == re.findall(r"'(.*?)'", re.search(r'QUORUM_STEPS = \[(.*?)]', script, re.S)[1])
-
-
-def test_certificate_findings(t):
-    """The limits depend on the lifetime, and an expired certificate is not shown with a negative time."""
-    b = open_console(t, t.server().start())
-
-    def findings(*periods):
-        """Each period is (kind, first day, last day), counted from now."""
-        families = [[f'cairn_certificate_{name}_timestamp_seconds', [{'labels': {'kind': p[0]}, 'value': p[i] * 86400} for p in periods]]
-                    for i, name in ((1, 'not_before'), (2, 'expiry'))]
-        return b.run(f"""import('/console/findings.js').then(({{ findingsOf }}) => findingsOf({{
-          members: [{{ name: 'm1', state: 'up', status: {{}}, families: new Map({json.dumps(families)}) }}], own: {{}}, nowS: 0,
-        }}).map((f) => `${{f.severity}}: ${{f.text}}`))""")
-    text = 'has a TLS certificate or CA that'
-    assert findings(('leaf', -2, 1), ('crl', -9, -1)) == []
-    assert findings(('leaf', -2, 1), ('chain', -355, 10)) == [f'warning: {text} expires in 10 days']
-    assert findings(('leaf', -366, -1), ('ca', -360, 5)) == [f'critical: {text} expires in 5 days']
-    assert findings(('ca', -368, -3)) == [f'critical: {text} expired 3 days ago']
+    b.wait_text('No response', 'h1')
+    b.wait_text('no server is listening', '.findings')
 
 
 def test_history_version_and_recovery_window(t):
@@ -399,6 +357,20 @@ def test_login(t):
     b.wait_text('Log in', '#user')
 
 
+def test_late_rejection_keeps_a_login(t):
+    """A request that was sent before the login is repeated with the token."""
+    b = open_console(t, t.server().start())
+    assert b.run("""import('/console/api.js').then(async ({ call, logIn }) => {
+      let reject;
+      window.fetch = async (url, { headers }) => (url.endsWith('range') && !headers.Authorization
+        ? new Promise((resolve) => { reject = () => resolve(Response.json({ code: 16 }, { status: 401 })); }) : Response.json({ token: 't' }));
+      const early = call('kv/range');
+      await logIn('a', 'b');
+      reject();
+      return (await early).token;
+    })""") == 't'
+
+
 def test_write(t):
     s = t.server(name='read').start()
     put(s, 'k', 'one')
@@ -459,12 +431,12 @@ def screenshots(t):
         put(s, f'config/service-{i:02}', json.dumps({'name': f'service-{i}', 'replicas': i, 'hosts': ['a.example', 'b.example']}))
     for i in range(7):
         put(s, 'config/service-03', json.dumps({'name': 'service-3', 'replicas': i, 'hosts': ['a.example', 'b.example']}))
-    b = open_console(t, s)
+    b = open_console(t, LocalConsole(t, c.flags()))
     for op, rate in (('put', 2000), ('get', 5000)):
         t.processes.append(subprocess.Popen(
             [str(t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', s.endpoint, '--op', op, '--rate', str(rate), '--secs', '60',
              '--connections', '4', '--streams', '8', '--keys', '5000', '--prefix', 'orders/'], stdout=subprocess.DEVNULL))
-    time.sleep(40)  # collect data for the charts
+    time.sleep(55)  # collect data for the charts
     b.wait("document.querySelectorAll('.dot.up').length === 3")
     b.size(1200, 1032)
     b.screenshot(ROOT / 'docs' / 'console.png')

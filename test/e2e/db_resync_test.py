@@ -79,7 +79,7 @@ def test_each_kind_of_corruption(t):
         m.kill()
     m.start()
     c.wait().assert_equal()
-    assert m.log().count(REPAIRED) == len(corruptions) and 'member replace' not in m.log()
+    assert m.log().count(REPAIRED) == len(corruptions) and 'replace the member' not in m.log()
     assert 'Replace the disk' in c.ctl('doctor', ok=False)[0]
 
 

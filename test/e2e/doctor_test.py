@@ -10,7 +10,7 @@ import pytest
 from backups import fast_cluster
 from cairn_test import ROOT, free_port, until
 from cluster import Cluster, Member, lose
-from conditions import DOCTOR_PAGE, TABLE, doctor_entries
+from conditions import DOCTOR_PAGE, SLOW_MACHINE, TABLE, doctor_entries, expect_condition
 from process_faults import clock_ahead, failpoint_request
 from tls_server import Certs, TlsServer
 
@@ -77,8 +77,6 @@ def test_auth_error_hints(t):
     assert 'authentication failed' in err and 'user passwd NAME' in err, err
 
 
-# Findings that depend on the test machine rather than on the test.
-SLOW_MACHINE = {'disk', 'network', 'stall', 'disk_stalled', 'cpu_starved'}
 RC = {'note': 0, 'warning': 1, 'critical': 2}
 
 
@@ -96,7 +94,8 @@ def doctor(c, *args, members=None):
     assert rc == worst(report), (rc, report)
     for f in report['findings']:
         assert f['doc'] == f'{DOCTOR_PAGE}#{f["identifier"]}' and f['identifier'] in doctor_entries(), f
-    report['findings'] = [f for f in report['findings'] if f['check'] not in SLOW_MACHINE]
+    report['findings'] = [f for f in report['findings'] if f['identifier'] not in SLOW_MACHINE
+                          and not (f['identifier'] == 'peer_unreachable' and 'caused_by' in f)]  # reported after a few seconds
     return worst(report), {(f['check'], f.get('member')): f['severity'] for f in report['findings']}, report
 
 
@@ -150,7 +149,8 @@ def test_lagging_and_dead_members(t):
     other.kill()
     until('the leader steps down', lambda: c.status([leader])[leader.url].get('leader', 0) == 0)
     rc, found, report = doctor(c)
-    assert rc == 2 and found[('quorum', None)] == found[('leader', leader.name)] == 'critical', report
+    assert rc == 2 and found[('quorum', None)] == found[('no_leader', leader.name)] == 'critical', report
+    assert [f['identifier'] for f in report['findings'] if 'caused_by' not in f] == ['quorum_lost'], report
     err = c.ctl('put', 'a', 'b', members=[leader], ok=False)[1]
     assert 'no leader: no quorum' in err and 'cairnctl doctor' in err, err
     leader.kill()
@@ -166,7 +166,7 @@ def test_quota_findings(t):
         s.ctl('put', f'k{i}', input=value)
         found = doctor(c)[1]
         i += 1
-    assert found == {('quota', 'default'): 'warning'}, found
+    assert found == {('quota_usage_high', 'default'): 'warning'} and expect_condition(s, 'quota_usage_high'), found
     while rc == 0:
         rc = s.ctl('put', f'k{i}', input=value, ok=False)[2]
         i += 1
@@ -185,7 +185,7 @@ def test_time_and_certificates(t):
     certs = Certs(t).server().backdate('server', -360, 5).cert('client', 'root')
     s = TlsServer(t, certs, name='secure').start()
     out, _, rc = s.tool('doctor', ok=False)
-    assert rc == 2 and out.startswith('critical  secure: its server certificate expires in 5 days\n'), out
+    assert rc == 2 and out.startswith('critical  secure: a certificate needs renewal now: its server certificate expires in 5 days\n'), out
 
 
 def test_failing_backup(t):

@@ -190,7 +190,7 @@ def test_unrepairable_page_is_reported_and_fixed_by_a_restart(t):
     member_args = {'http': http, 'ctl': lambda *a, **kw: c.ctl(*a, members=[m], **kw)}
     expect_condition(m, 'corrupt_pages_unrepaired', **member_args)
     expect_condition(m, 'corrupt_pages_found', **member_args)
-    assert 'has 1 corrupt database page(s) that are not repaired' in c.ctl('doctor', ok=False)[0]
+    assert '#corrupt_pages_unrepaired' in c.ctl('doctor', ok=False)[0]
     _, err, rc = c.ctl('snapshot', 'save', str(saved), ctl='etcdctl', members=[m], ok=False)
     assert rc != 0 and 'use another member' in err and not saved.exists(), err
     c.ctl('snapshot', 'save', str(saved), ctl='etcdctl')  # with all three endpoints

@@ -8,7 +8,8 @@ import re
 import pytest
 
 from cairn_test import ROOT, until
-from installed import Installed
+from conditions import SLOW_MACHINE
+from installed import Background, Installed
 from operations import BUILT_IN, DATA, DOCS, ETCD_COMMANDS, HANG_S, MEMBERS, OWN, Run, covers, titled
 
 ADD, ADDRESS, CLONE, CONTINUOUS, CORRUPTION, DISASTER, ENCRYPT, REMOVE, REPLACE, RETURN, UNDELETE, VERIFY = (f'how-to/{page}.md' for page in (
@@ -17,7 +18,7 @@ ADD, ADDRESS, CLONE, CONTINUOUS, CORRUPTION, DISASTER, ENCRYPT, REMOVE, REPLACE,
 SETTINGS_KEY = '/registry/configmaps/prod/settings'
 BAD_WRITES = f'cairnctl put {SETTINGS_KEY} bad; cairnctl del /registry/pods/ --prefix; cairnctl put /registry/new 1; cairnctl backup wait'
 REVISION_BUMP = 1_000_000_000
-SPEED_FINDINGS = {'disk_slow', 'network_slow', 'cpu_starved', 'frequent_leader_changes'}  # they depend on the test machine
+SPEED_FINDINGS = SLOW_MACHINE | {'frequent_leader_changes'}
 
 
 def authentication(r):
@@ -67,6 +68,17 @@ def enable_backup(r):
 
 
 # ---- the cluster of `cairnctl install` ----
+
+def diagnosis(r):
+    """root on a member needs no options."""
+    assert json.loads(r.at('m2', 'cairnctl doctor -w json', ok=False)[0])['members'] == 3
+    assert r.at('m2', f'cairnctl get {SETTINGS_KEY} --print-value-only')[0] == 'good\n'
+    assert r.at('m2', 'CAIRNCTL_CONFIG=none cairnctl get a', ok=False)[2] != 0
+    console = Background(r, 'm2', 'cairnctl console')
+    report = json.loads(r.at('m2', f'curl -fsS {console.expect("http://.*console")[0]}/report')[0])
+    assert len(report['statuses']) == report['doctor']['members'] == 3
+    console.kill()
+
 
 def undelete(r):
     preview, apply, find, preview_prefix, apply_prefix, changes, sizes, history, preview_key, apply_key = r.blocks(UNDELETE, 12)[:10]
@@ -277,7 +289,7 @@ def test_the_pages_one_after_another(t):
     t.reference('3.7')
     r = Installed(t, (*MEMBERS, 'm4', 'm5'))
     r.start_all()
-    follow(r, authentication, undelete, verify_and_roll_back, corruption, replacement, growing, shrinking, new_address,
+    follow(r, authentication, diagnosis, undelete, verify_and_roll_back, corruption, replacement, growing, shrinking, new_address,
            point_in_time, regret, quorum_loss, clone, encryption, total_loss, return_to_etcd, switch_back)
 
 

@@ -334,3 +334,21 @@ def test_journal_and_reload(t):
     until('the reload message', lambda: 'no TLS files to reload' in s.log())
     assert s.ctl('put', 'a', '1')[0] == 'OK\n'
     assert all(x[:4] in ('<6>{', '<4>{') for x in s.log().splitlines()), s.log()
+
+
+def test_advice_names_the_subject(t):
+    """Neither a relative path nor the words in it may change the diagnosis."""
+    def failure(*args):
+        s = t.server(name='second', args=args)
+        unprivileged = ['setpriv', '--bounding-set=-dac_override,-dac_read_search'] * (os.geteuid() == 0)
+        return t.run([*unprivileged, t.bin('cairn'), f'--listen-peer-urls=http://127.0.0.1:{s.peer_port}', *args], ok=False)[1]
+    source = t.server().start()
+    urls = [f'--{kind}-client-urls={source.url}' for kind in ('listen', 'advertise')]
+    tls = [url.replace('http', 'https') for url in urls] + ['--cert-file=server.crt']
+    (t.dir / 'server.crt').touch()
+    (t.dir / 'server.key').touch(mode=0)
+    err = failure(*tls, '--key-file=server.key')
+    assert 'no permission to access server.key' in err and 'chown -R' not in err, err
+    assert 'file not found: permission denied.key' in failure(*tls, '--key-file=permission denied.key')
+    err = failure(*urls, f'--standby-of={source.url}')
+    assert 'choose another port' in err and 'stop that' not in err, err

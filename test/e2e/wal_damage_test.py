@@ -57,7 +57,7 @@ def test_a_follower_does_not_vote_with_a_shortened_log(t):
     zero_sector_of(segment, 'v4')
     before = segment.read_bytes()
     log = damaged.failed_start()
-    assert 'although it had been synced' in log and 'member replace' in log, log[-3000:]
+    assert 'although it had been synced' in log and 'replace the member' in log, log[-3000:]
     _, err, rc = recover(t, damaged.data_dir, str(t.dir / 'recovered.db'), ok=False)
     assert rc == 1 and 'if-the-surviving-disk-is-corrupt' in err, err
     assert segment.read_bytes() == before
@@ -139,7 +139,7 @@ def test_restart_on_a_full_disk(t, tail):
         expect_condition(s, 'disk_full')
     else:
         until('the member waits', lambda: s.log().count('the disk is full; the member starts when there is space') > 1)
-    assert 'corrupt' not in s.log().replace('corrupt-check', '') and 'member replace' not in s.log(), s.log()[-3000:]
+    assert 'corrupt' not in s.log().replace('corrupt-check', '') and 'replace the member' not in s.log(), s.log()[-3000:]
     free_disk(s, filler)
     s.wait_ready()
     until('a write', lambda: post(s.client_port, '/v3/kv/put', {'key': b64('b'), 'value': b64('2')}).status == 200)

@@ -4,10 +4,9 @@ import re
 
 from cairn_test import HANG_S, ROOT, until
 
-# The names under which `doctor` prints a condition if one of its own checks covers it.
-DOCTOR_CHECKS = re.findall(r'\{"([\w-]+)", DOCTOR_\w+,[^{}]*?\.covers = "(\w+)"',
-                           (ROOT / 'src/programs/ctl/doctor_checks.c').read_text()) + [('backup', 'backup_')]
 SEVERITIES = ['note', 'warning', 'critical']
+# Conditions that depend on the test machine rather than on the test.
+SLOW_MACHINE = {'disk_slow', 'disk_stalled', 'network_slow', 'packet_loss', 'cpu_starved', 'process_paused', 'log_blocked'}
 DOCTOR_PAGE = 'docs/troubleshooting/doctor.md'
 
 
@@ -62,8 +61,7 @@ def expect_condition(server, name, http=None, ctl=None, secs=HANG_S):
     assert any(e.startswith(f'cairn: {row["summary"]}') for e in errors) == ('status' in row['probes']), errors
 
     out, _, rc = ctl('doctor', '-w', 'json', ok=False)
-    checks = {name} | {check for check, prefix in DOCTOR_CHECKS if name.startswith(prefix)}
-    findings = [f for f in json.loads(out)['findings'] if f['check'] in checks]
+    findings = [f for f in json.loads(out)['findings'] if f['identifier'] == name or (f['check'], name) == ('backup', 'backup_problem')]
     assert all(f['doc'] == f'{DOCTOR_PAGE}#{f["identifier"]}' and f['identifier'] in doctor_entries() for f in findings), out
     assert findings and rc >= SEVERITIES.index(row['severity']), (rc, out)
     return findings

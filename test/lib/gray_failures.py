@@ -8,6 +8,7 @@ import collections
 import contextlib
 import fcntl
 import itertools
+import json
 import os
 import pathlib
 import queue
@@ -29,7 +30,7 @@ TUNSETIFF, TAP_FLAGS = 0x400454ca, 0x1002
 TABLES = itertools.count()
 FAULTS = {}  # title: (function, arguments of Lab)
 
-Result = collections.namedtuple('Result', 'writes failed gap_s elections expired watch remark')
+Result = collections.namedtuple('Result', 'writes failed gap_s elections expired watch remark finding')
 
 
 def fault(title, **lab_options):
@@ -45,13 +46,15 @@ def nft(prefix, rules):
 
 class Lab:
     """`binary` is the server and `ctl` the client of the watcher and the lease holders. The clients use `entry`, which is a
-    follower if there is one. `other` is the remaining follower.
+    follower if there is one. `other` is the remaining follower. `finding` lists what `doctor` may name first.
     """
 
-    def __init__(self, t, stack, binary=None, ctl='cairnctl', size=3, args=(), ttl_s=4, has_two_urls=False, has_log_pipe=False):
+    def __init__(self, t, stack, binary=None, ctl='cairnctl', size=3, args=(), ttl_s=4, has_two_urls=False, has_log_pipe=False,
+                 finding=None):
         stack.enter_context(name_server.private_namespaces(f'nameserver {host("c", 254)}\nnameserver {host("c", 253)}\n'))
         names = {(f'm{i}.{side}.example', host(side, i)) for i in range(1, size + 1) for side in 'pc'}
         self.t, self.stack, self.ctl, self.ttl_s = t, stack, ctl, ttl_s
+        self.expected, self.finding = finding if binary is None else None, ''
         self.cluster = c = Cluster(t, size, True, binary, args, names=','.join(f'DNS:{name}' for name, _ in names))
         self.network = stack.enter_context(network.Network(c))
         ip('addr', 'add', host('c', 253) + '/24', 'dev', self.network.bridges['c'])
@@ -104,6 +107,8 @@ class Lab:
         time.sleep(1)
         term, begin = self.term(), time.monotonic()
         remark = function(self, **options)
+        if not self.finding:
+            self.diagnose()
         self.wait_for(self.entry)
         time.sleep(2)  # a lease that has expired is revoked
         end, ops = time.monotonic(), writer.stop()
@@ -111,7 +116,14 @@ class Lab:
         until('all events', lambda: watcher.poll() is not None or {o.key for o in done} <= set(events.read_text().split()))
         return Result(len(ops), len(ops) - len(done), history.longest_silence(done, begin, end), self.term() - term,
                       LEASES - len(self.run('get', 'lease/', '--prefix', '--keys-only')[0].split()), 'complete' if watcher.poll() is None else 'ended',
-                      remark or '')
+                      remark or '', self.finding)
+
+    def diagnose(self):
+        """Records the first finding of `doctor`. A fault calls this while it lasts; the last call counts."""
+        if self.expected:
+            out = self.t.run([self.t.bin('cairnctl'), *self.cluster.flags([self.entry]), 'doctor', '-w', 'json'], ok=False)[0]
+            # The lab's members and clients share a CA.
+            self.finding = next((f['identifier'] for f in json.loads(out)['findings'] if f['identifier'] != 'clients_pass_as_peers'), 'none')
 
     def wait_for(self, m, secs=HANG_S):
         """Waits until the member serves a linearizable read. Returns a remark on how long that took."""
@@ -136,6 +148,7 @@ class Lab:
         for m in members:
             nft(m.prefix, f'table {table} {{\n{definitions}\n{chain}\n}}')
         yield
+        self.diagnose()
         for m in members:
             nft(m.prefix, f'delete table {table}')
 
@@ -145,6 +158,7 @@ class Lab:
         tracers = [self.spawn('strace', '-f', '-p', str(m.process.pid), '-e', 'trace=fsync,fdatasync', '-e',
                               f'inject=fsync,fdatasync:delay_enter={int(s * 1e6)}') for m, s in delays_s.items()]
         yield
+        self.diagnose()
         for tracer in tracers:
             assert tracer.poll() is None, 'strace has failed'
             tracer.terminate()
@@ -193,31 +207,31 @@ def measure(t, function, lab_options, **options):
 
 # ---- disks ----
 
-@fault("Every member's fsync takes 2.2 to 2.5 s")
+@fault("Every member's fsync takes 2.2 to 2.5 s", finding='disk_slow disk_stalled')
 def all_disks_slow(lab, secs=45):
     with lab.slow_fsync({lab.leader: 2.5, lab.entry: 2.35, lab.other: 2.2}):
         time.sleep(secs)
 
 
-@fault("The leader's fsync takes 1.8 s")
+@fault("The leader's fsync takes 1.8 s", finding='disk_slow disk_stalled')
 def leader_disk_slow(lab, secs=20):
     with lab.slow_fsync({lab.leader: 1.8}):
         time.sleep(secs)
 
 
-@fault("The leader's fsync takes 10 s")
+@fault("The leader's fsync takes 10 s", finding='disk_stalled disk_slow')
 def leader_disk_stalled(lab, secs=20):
     with lab.slow_fsync({lab.leader: 10}):
         time.sleep(secs)
 
 
-@fault("The leader's fsync takes 40 s, and the others' 1.2 s", ttl_s=18)
+@fault("The leader's fsync takes 40 s, and the others' 1.2 s", ttl_s=18, finding='disk_stalled')
 def leader_disk_hung_others_slow(lab, secs=35):
     with lab.slow_fsync({lab.leader: 40, lab.entry: 1.2, lab.other: 1.2}):
         time.sleep(secs)
 
 
-@fault("Every member's fsync takes 0.9 s; the leader is killed", ttl_s=18)
+@fault("Every member's fsync takes 0.9 s; the leader is killed", ttl_s=18, finding='member_unreachable disk_stalled')
 def election_on_slow_disks(lab, secs=20):
     with lab.slow_fsync({lab.entry: 0.9, lab.other: 0.9}):
         time.sleep(2)
@@ -225,7 +239,7 @@ def election_on_slow_disks(lab, secs=20):
         time.sleep(secs)
 
 
-@fault('Disks serve 20 reads per second; 20 MB are uncached and read; a member restarts')
+@fault('Disks serve 20 reads per second; 20 MB are uncached and read; a member restarts', finding='disk_slow')
 def slow_reads(lab):
     lab.fill(20)
     procs = lab.throttle_reads(20)
@@ -241,7 +255,7 @@ def slow_reads(lab):
     return remark + ('' if reader.wait() == 0 else '; the read failed')
 
 
-@fault("Nothing reads the pipe of the leader's log", has_log_pipe=True)
+@fault("Nothing reads the pipe of the leader's log", has_log_pipe=True, finding='log_blocked')
 def log_blocked(lab, secs=10):
     with contextlib.suppress(BlockingIOError):
         while True:
@@ -249,13 +263,14 @@ def log_blocked(lab, secs=10):
     lab.other.kill()  # makes the leader log
     time.sleep(secs)
     lab.wait_for(lab.other.start())
+    lab.diagnose()
     lab.leader.process.terminate()
     with contextlib.suppress(subprocess.TimeoutExpired):
         lab.leader.process.wait(HANG_S / 2)
     return 'ignores SIGTERM' if lab.leader.is_running() else 'stops on SIGTERM'
 
 
-@fault('The only member is paused beyond a TTL', size=1)
+@fault('The only member is paused beyond a TTL', size=1, finding='process_paused')
 def only_member_paused(lab):
     lab.leader.process.send_signal(signal.SIGSTOP)
     time.sleep(lab.ttl_s + 1)
@@ -264,13 +279,13 @@ def only_member_paused(lab):
 
 # ---- DNS ----
 
-@fault('The first of two name servers is silent; a member restarts')
+@fault('The first of two name servers is silent; a member restarts', finding='dns_slow')
 def first_name_server_silent(lab):
     with lab.firewall([lab.leader, lab.entry, lab.other], f'ip saddr {host("c", 254)} udp sport 53 drop'):
         return lab.restart(lab.other)
 
 
-@fault("Queries for a dead member's name get no reply; the leader restarts")
+@fault("Queries for a dead member's name get no reply; the leader restarts", finding='member_unreachable')
 def dead_name_silent(lab, secs=10):
     lab.dns.silent.add(lab.other.peer_host)
     lab.other.kill()
@@ -278,7 +293,7 @@ def dead_name_silent(lab, secs=10):
     return lab.restart(lab.leader)
 
 
-@fault('No name server responds for 20 s; all peer connections are reset')
+@fault('No name server responds for 20 s; all peer connections are reset', finding='dns_slow')
 def dns_down(lab, secs=20):
     with lab.firewall(lab.cluster.members, 'udp sport 53 drop'):
         with lab.firewall([lab.leader], 'iifname "ep" meta l4proto tcp reject with tcp reset'):
@@ -286,7 +301,7 @@ def dns_down(lab, secs=20):
         time.sleep(secs)
 
 
-@fault('Names have IPv6 and IPv4 addresses, and IPv6 is dropped; two members restart')
+@fault('Names have IPv6 and IPv4 addresses, and IPv6 is dropped; two members restart', finding='packet_loss')
 def ipv6_dropped(lab):
     for side, number in (('p', 1), ('c', 2)):
         ip('addr', 'add', f'2001:db8:{number}::ff/64', 'dev', lab.network.bridges[side], 'nodad')
@@ -299,19 +314,19 @@ def ipv6_dropped(lab):
 
 # ---- links ----
 
-@fault("The leader's machine vanishes")
+@fault("The leader's machine vanishes", finding='member_unreachable')
 def leader_vanishes(lab, secs=15):
     lab.network.cut(lab.leader)
     time.sleep(secs)
 
 
-@fault('New connections to the leader are dropped', ttl_s=18)  # renewals are too rare to keep a connection
+@fault('New connections to the leader are dropped', ttl_s=18, finding='member_unreachable')  # renewals are too rare to keep a connection
 def new_connections_dropped(lab, secs=30):
     with lab.firewall([lab.leader], 'tcp flags == syn drop'):
         time.sleep(secs)
 
 
-@fault('The first of two peer URLs drops packets', has_two_urls=True)
+@fault('The first of two peer URLs drops packets', has_two_urls=True, finding='packet_loss')
 def first_url_drops(lab, secs=30):
     ports = ', '.join(str(m.peer_port) for m in lab.cluster.members)
     side = 'c'  # the members sort their URLs
@@ -320,24 +335,25 @@ def first_url_drops(lab, secs=30):
         return lab.wait_for(lab.entry, HANG_S // 2)
 
 
-@fault('A follower needs a snapshot of 4 MB over 0.7 Mbit/s', args=['--snapshot-count=20', '--snapshot-catchup-entries=20'])
+@fault('A follower needs a snapshot of 4 MB over 0.7 Mbit/s', args=['--snapshot-count=20', '--snapshot-catchup-entries=20'], finding='snapshot_slow')
 def slow_snapshot(lab):
     lab.other.kill()
     lab.fill(4)
     time.sleep(10)  # etcd compacts its log
     subprocess.run(['tc', 'qdisc', 'add', 'dev', lab.network.wire(lab.other, 'p'), 'root', 'tbf', 'rate', '700kbit', 'burst', '8k',
                     'latency', '200ms'], check=True)
+    threading.Timer(15, lab.diagnose).start()
     remark = lab.wait_for(lab.other.start(), 3 * HANG_S)
     return f'{remark}; transfers: {lab.leader.log().count("sending database snapshot")}'
 
 
-@fault('10 % of the packets between members are lost')
+@fault('10 % of the packets between members are lost', finding='packet_loss')
 def packet_loss(lab, secs=30):
     with lab.firewall(lab.cluster.members, 'iifname "ep" numgen random mod 10 == 0 drop'):
         time.sleep(secs)
 
 
-@fault('Members are 100 ms apart; the leader is killed')
+@fault('Members are 100 ms apart; the leader is killed', finding='network_slow')
 def long_delay(lab, secs=10):
     for m in lab.cluster.members:
         lab.delay(m, 0.05)
@@ -347,7 +363,7 @@ def long_delay(lab, secs=10):
     return remark
 
 
-@fault("A follower's path drops large packets for 20 s")
+@fault("A follower's path drops large packets for 20 s", finding='packet_loss')
 def large_packets_dropped(lab, secs=20):
     with lab.firewall([lab.other], 'iifname "ep" meta length > 1000 drop'):
         lab.fill(1)
@@ -360,13 +376,13 @@ FORGETFUL = ['iifname != "ep" accept', 'tcp flags & syn == syn update @known { i
              'ip saddr . tcp sport . tcp dport @known update @known { ip saddr . tcp sport . tcp dport } accept', 'meta l4proto tcp drop']
 
 
-@fault('A firewall forgets all connections once, and then those that are idle for 3 s', ttl_s=12)
+@fault('A firewall forgets all connections once, and then those that are idle for 3 s', ttl_s=12, finding='packet_loss')
 def firewall_forgets(lab, secs=40):
     with lab.firewall(lab.cluster.members, *FORGETFUL, definitions=KNOWN):
         time.sleep(secs)
 
 
-@fault("The first leader's link is down for 3 s and up for 2 s, six times")
+@fault("The first leader's link is down for 3 s and up for 2 s, six times", finding='packet_loss')
 def flapping_link(lab):
     for _ in range(6):
         lab.network.cut(lab.leader, 'p')

@@ -291,6 +291,7 @@ struct env_conn {
     void *arg;
     /* While connecting: the error that a timeout would give now, which names the stage. */
     int timeout_err;
+    bool is_monitored; /* set by the owner: lost packets are a symptom (os/symptoms.h) */
 };
 
 /* Keeps the bytes of a zero-copy write valid. `release` is called on the main thread when they are

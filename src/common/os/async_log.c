@@ -23,6 +23,7 @@ struct os_async_log {
     uint64_t lost;      /* lost lines that no marker line reports yet */
     uint64_t lost_total;
     uint64_t batches; /* twice the number written, plus 1 while one is being written */
+    uint64_t batch_start_ns;
     uint64_t sync_after_ns;
     int open_errno;
     bool is_check_requested;
@@ -116,6 +117,7 @@ static void write_queue(struct os_async_log *f)
     f->tried_bytes = 0;
     f->is_check_requested = false;
     f->batches++;
+    f->batch_start_ns = os_mono_ns();
     pthread_mutex_unlock(&f->mutex);
     int open_errno = file_ensure_open(f);
     uint64_t unwritten = write_lines(f, buf_slice(&batch)), recorded = 0;
@@ -301,6 +303,7 @@ void os_async_log_get_status(struct os_async_log *f, struct os_async_log_status 
     const char *reason = permanent_error_text(f->open_errno);
     *out = (struct os_async_log_status){
         .lost_lines = f->lost_total,
+        .blocked_ms = f->batches % 2 * (os_mono_ns() - f->batch_start_ns) / NS_PER_MS,
         .is_failing = f->open_errno != 0 || f->lost > 0,
         .reason = reason != NULL       ? reason
                   : f->open_errno != 0 ? "it cannot be opened"

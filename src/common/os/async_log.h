@@ -66,6 +66,7 @@ void os_async_log_check(struct os_async_log *f);
 
 struct os_async_log_status {
     uint64_t lost_lines; /* since the file was opened */
+    uint64_t blocked_ms; /* age of the write in progress, or 0 */
     bool is_failing;     /* the file cannot be opened, or lost lines are not recorded in it yet */
     const char *reason;  /* reason for the last failure; a string constant */
 };

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "os/net_internal.h"
+#include "os/symptoms.h"
 
 enum { ATTEMPT_DELAY_MS = 250 };
 
@@ -74,6 +75,10 @@ static void connected(struct attempt *a)
     struct os_conn *c = k->conn;
     if (k->query.name != NULL) {
         snprintf(k->query.name->preferred, sizeof(k->query.name->preferred), "%s", a->ip);
+    }
+    const struct attempt *first = LIST_ENTRY(list_first(&k->attempts), struct attempt, node);
+    if (first->sa.ss_family != a->sa.ss_family) {
+        os_symptom_add(OS_PACKET_LOSS, 0, first->ip);
     }
     os_addr_format(&a->sa, a->sa_len, c->peer);
     os_socket_tune(a->fd, a->sa.ss_family);

@@ -24,6 +24,7 @@
 #include "base/bytes.h"
 #include "base/thread_role.h"
 #include "os/internal.h"
+#include "os/symptoms.h"
 
 enum {
     IOV_BATCH = 128,
@@ -48,13 +49,20 @@ static struct os_file *file_of(struct env_file *f)
 
 /* ---- files ---- */
 
+enum { SLOW_READ_MS = 40, SLOW_READ_BYTES_PER_MS = 20000 };
+
 static int file_read_at(struct env_file *f, void *dst, size_t len, uint64_t off, size_t *out_n)
 {
     uint8_t *at = dst;
     size_t done = 0;
     while (done < len) {
         size_t want = len - done < READ_MAX_BYTES ? len - done : READ_MAX_BYTES;
+        uint64_t start_ns = os_mono_ns();
         ssize_t n = pread(file_of(f)->fd, at + done, want, (off_t)(off + done));
+        uint64_t ms = (os_mono_ns() - start_ns) / 1000000;
+        if (n > 0 && ms >= SLOW_READ_MS + (uint64_t)n / SLOW_READ_BYTES_PER_MS) {
+            os_symptom_add(OS_SLOW_READ, ms, "");
+        }
         if (n < 0 && errno == EINTR) {
             continue;
         }
@@ -379,7 +387,7 @@ static int disk_open(struct env_disk *d, const char *path, unsigned flags, uint3
         fd = open_retrying(path, open_flags(flags & ~(unsigned)ENV_OPEN_DIRECT), mode);
     }
     if (fd < 0) {
-        return os_fail();
+        return os_fail_path(path);
     }
     struct stat st;
     if (fstat(fd, &st) != 0 || S_ISDIR(st.st_mode)) {
@@ -404,7 +412,7 @@ static int disk_open(struct env_disk *d, const char *path, unsigned flags, uint3
 static int disk_mkdir(struct env_disk *d, const char *path, uint32_t mode)
 {
     (void)d;
-    return mkdir(path, (mode_t)mode) == 0 ? 0 : os_fail();
+    return mkdir(path, (mode_t)mode) == 0 ? 0 : os_fail_path(path);
 }
 
 static int disk_rename(struct env_disk *d, const char *from, const char *to)
@@ -416,13 +424,13 @@ static int disk_rename(struct env_disk *d, const char *from, const char *to)
 static int disk_unlink(struct env_disk *d, const char *path)
 {
     (void)d;
-    return unlink(path) == 0 ? 0 : os_fail();
+    return unlink(path) == 0 ? 0 : os_fail_path(path);
 }
 
 static int disk_rmdir(struct env_disk *d, const char *path)
 {
     (void)d;
-    return rmdir(path) == 0 ? 0 : os_fail();
+    return rmdir(path) == 0 ? 0 : os_fail_path(path);
 }
 
 static int disk_stat(struct env_disk *d, const char *path, struct env_stat *out)
@@ -430,11 +438,11 @@ static int disk_stat(struct env_disk *d, const char *path, struct env_stat *out)
     (void)d;
     struct stat st;
     if (lstat(path, &st) != 0) {
-        return os_fail();
+        return os_fail_path(path);
     }
     bool is_link = S_ISLNK(st.st_mode);
     if (is_link && stat(path, &st) != 0) {
-        return os_fail();
+        return os_fail_path(path);
     }
     *out = (struct env_stat){.is_dir = S_ISDIR(st.st_mode),
                              .is_link = is_link,
@@ -475,14 +483,14 @@ static int names_read(const char *path, struct name_list *out)
 {
     DIR *dir = opendir(path);
     if (dir == NULL) {
-        return os_fail();
+        return os_fail_path(path);
     }
     int err = 0;
     for (;;) {
         errno = 0;
         const struct dirent *e = readdir(dir);
         if (e == NULL) {
-            err = errno == 0 ? 0 : os_fail();
+            err = errno == 0 ? 0 : os_fail_path(path);
             break;
         }
         if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0) {

@@ -5,8 +5,10 @@
 #include <ctype.h>
 #include <errno.h>
 #include <netdb.h>
+#include <stdio.h>
 #include <string.h>
 
+#include "base/error_text.h"
 #include "os/internal.h"
 
 enum {
@@ -17,6 +19,7 @@ enum {
 
 /* Thread-local like errno, because several threads use the disk. */
 static _Thread_local int last_errno;
+static _Thread_local char last_path[ERROR_SUBJECT_BYTES];
 
 struct errno_row {
     int errnum;
@@ -78,12 +81,29 @@ int os_err_from_errno(int errnum)
 int os_fail_with(int errnum)
 {
     last_errno = errnum;
+    last_path[0] = '\0';
+    if (errnum == ENOSPC || errnum == EDQUOT) {
+        error_facts_set(CAUSE_DISK_FULL, "");
+    }
     return os_err_from_errno(errnum);
 }
 
 int os_fail(void)
 {
     return os_fail_with(errno);
+}
+
+int os_fail_path(const char *path)
+{
+    int err = os_fail();
+    (void)snprintf(last_path, sizeof(last_path), "%s", path);
+    if (err == ERR_ACCESS || err == ERR_NO_SPACE) {
+        error_facts_set(err == ERR_NO_SPACE   ? CAUSE_DISK_FULL
+                        : last_errno == EROFS ? CAUSE_READ_ONLY
+                                              : CAUSE_FILE_DENIED,
+                        path);
+    }
+    return err;
 }
 
 int os_fail_lookup(int status)
@@ -99,6 +119,10 @@ int os_fail_lookup(int status)
 void os_append_strerror(struct buf *error)
 {
     char text[TEXT_BYTES];
+    if (last_errno == ENOENT &&
+        last_path[0] != '\0') { /* a missing file is normal unless it is reported */
+        error_facts_set(CAUSE_FILE_MISSING, last_path);
+    }
     if (last_errno < 0) { /* Go's texts, which etcd shows to users */
         buf_append_cstr(error, last_errno == ERRNO_NO_HOST ? "No such host" : "Server misbehaving");
     } else if (last_errno != 0) {

@@ -45,7 +45,7 @@ size_t os_small_file_read(const char *path, char *out, size_t cap)
     return n > 0 ? (size_t)n : 0;
 }
 
-static uint64_t open_fds_count(void)
+uint64_t os_open_fds(void)
 {
     DIR *dir = opendir("/proc/self/fd");
     if (dir == NULL) {
@@ -139,7 +139,7 @@ void os_usage_get(struct os_usage *out)
     struct rusage ru;
     *out = (struct os_usage){0};
     out->max_fds = os_fd_limit_get();
-    out->open_fds = open_fds_count();
+    out->open_fds = os_open_fds();
     out->virtual_max_bytes = virtual_limit();
     net_usage(out);
     memory_usage(out);

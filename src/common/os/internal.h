@@ -29,6 +29,10 @@ int os_fail_with(int errnum);
 int os_fail_lookup(int status);
 /* Returns the recorded errno value: 0 if there is none, negative for a DNS failure. */
 int os_last_errno(void);
+/* Like os_fail, and records `path` as the subject (base/error_text.h). */
+int os_fail_path(const char *path);
+/* Counts the open file descriptors. */
+uint64_t os_open_fds(void);
 /* Like os_append_errno, but keeps libc's capital first letter. */
 void os_append_strerror(struct buf *error);
 
@@ -219,6 +223,7 @@ struct os_env {
     uv_loop_t loop;
     uv_async_t stop_async;
     uv_timer_t run_timer; /* for os_loop_run_for */
+    uint64_t sampled_ms;  /* by os_symptoms_sample */
     bool is_stopping;
     pthread_t owner;
     struct os_signal signals[OS_SIGNALS_MAX];

@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/bytes.h"
 #include "base/err.h"
 #include "os/async_log.h"
 #include "os/internal.h"
@@ -34,7 +35,6 @@ struct os_log_sink {
     struct os_log_output outputs[OS_LOG_OUTPUTS_MAX];
     size_t count;
     struct os_log_rotation rotation; /* for file outputs; disabled if bytes_max is 0 */
-    bool is_installed;
 };
 
 /* ---- zap formats ---- */
@@ -360,10 +360,25 @@ void os_log_sink_start_writers(struct os_log_sink *s)
     buf_deinit(&error);
 }
 
+static struct os_log_sink *installed;
+
+uint64_t os_log_blocked_ms(void)
+{
+    uint64_t longest = 0;
+    for (size_t i = 0; installed != NULL && i < installed->count; i++) {
+        struct os_async_log_status status = {0};
+        if (installed->outputs[i].writer != NULL) {
+            os_async_log_get_status(installed->outputs[i].writer, &status);
+        }
+        longest = u64_max(longest, status.blocked_ms);
+    }
+    return longest;
+}
+
 void os_log_sink_install(struct os_log_sink *s, enum log_level min)
 {
     tzset(); /* localtime_r is not required to load the time zone itself */
-    s->is_installed = true;
+    installed = s;
     log_level_set(min);
     log_sink_set(on_line, s);
 }
@@ -373,7 +388,8 @@ void os_log_sink_destroy(struct os_log_sink *s)
     if (s == NULL) {
         return;
     }
-    if (s->is_installed) {
+    if (s == installed) {
+        installed = NULL;
         log_sink_set(NULL, NULL);
     }
     bool is_in_use = false;

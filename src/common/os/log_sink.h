@@ -65,6 +65,8 @@ void os_log_sink_rotate(struct os_log_sink *s, const struct os_log_rotation *rot
 void os_log_sink_start_writers(struct os_log_sink *s);
 /* Makes `s` the sink of base/log.h, with `min` as the minimum level. */
 void os_log_sink_install(struct os_log_sink *s, enum log_level min);
+/* Returns the age of the oldest write of the installed sink that is in progress, or 0. Thread: main. */
+uint64_t os_log_blocked_ms(void);
 /* Uninstalls the sink, closes its files and frees it. Accepts NULL. */
 void os_log_sink_destroy(struct os_log_sink *s);
 

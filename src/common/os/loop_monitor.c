@@ -7,7 +7,7 @@
  *
  * An iteration lasts from the first callback after a poll to the next poll. Code labels each
  * section of work with env_record_lap, and the longest section labels the iteration. Iterations
- * above LIMIT_LOOP_ITERATION_MS are counted as stalls and logged at most once per OS_STALL_LOG_MS.
+ * above LIMIT_LOOP_ITERATION_MS are counted as stalls. Long ones are logged, at most once per OS_STALL_LOG_MS.
  * The log line includes the thread's CPU time. The remainder points to an overloaded machine or
  * hypervisor, which no Cairn setting can fix.
  *
@@ -21,6 +21,8 @@
 #include "os/internal.h"
 
 enum { STALL_NS = LIMIT_LOOP_ITERATION_MS * 1000000 };
+/* Any shared machine has shorter stalls. This is twice the default heartbeat interval. */
+enum { LOGGED_STALL_NS = 200000000 };
 /* Reading the thread's CPU time costs a system call, so it is read only after this much work or
  * this many polls. That also bounds the earlier CPU time that can be charged to a stall. */
 enum { CPU_SAMPLE_NS = 1000000, CPU_SAMPLE_POLLS = 16 };
@@ -111,6 +113,8 @@ static void on_prepare(uv_prepare_t *prepare)
     uint64_t cpu_ns = u64_min(sample_cpu_time(t), ns);
     if (ns > STALL_NS) {
         record_stall(&t->total, ns, cpu_ns, t->longest_label);
+    }
+    if (ns > LOGGED_STALL_NS) {
         record_stall(&t->unlogged, ns, cpu_ns, t->longest_label);
     }
     if (t->unlogged.stalls > 0 &&

@@ -91,7 +91,8 @@ struct os_conn {
     uv_poll_t poll;
     bool is_close_pending; /* closed, but on_close and freeing wait for the send thread */
     struct os_send_queue out;
-    struct env_timer timer; /* connect timeout, flush and linger deadline */
+    struct env_timer timer;         /* connect timeout, flush and linger deadline */
+    uint32_t retransmits, segments; /* TCP counters that os_symptoms_sample has judged */
     uint64_t deadline_ns;
     struct os_connect *connect; /* while CONNECTING */
     char peer[OS_ADDR_TEXT_MAX];

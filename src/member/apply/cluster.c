@@ -83,7 +83,7 @@ static int set_attributes(struct apply *a, const struct member *m, struct apply_
     if (err == ERR_NOT_FOUND && !a->o.ignore_unknown_members) {
         log_error("a member has joined the cluster that this member did not accept, for example "
                   "because their --max-learners differ. Restart this member. If that fails in the "
-                  "same way, replace it with `cairnctl member replace`",
+                  "same way, replace it (docs/how-to/replace-member.md)",
                   LOG_HEX("joined-member-id", m->id), LOG_STR("joined-member-name", m->name));
         return ERR_CORRUPT;
     }

@@ -80,7 +80,7 @@ void core_integrity_log_unreadable(struct core *c, const struct raft_log_read *r
     if (!c->integrity.is_wal_corrupt) {
         log_error(
             "the WAL is corrupt; this member may fail to restart. Check its disk and replace it "
-            "with `cairnctl member replace`",
+            "(docs/how-to/replace-member.md)",
             LOG_U64("first-unreadable-index", read->lo), LOG_ERR(err));
     }
     c->integrity.is_wal_corrupt = true;

@@ -152,7 +152,10 @@ static int find_snapshot(struct boot *b)
     struct buf cause = BUF_INIT;
     struct wal_options o = wal_options_of(b->d, &cause);
     int err = wal_newest_snapshot(&o, &b->snap);
-    err = err == 0 ? 0 : boot_fail(b, err, "cannot read the WAL: %s", buf_cstr(&cause));
+    if (err != 0) {
+        error_facts_set(CAUSE_WAL_UNREADABLE, "");
+        err = boot_fail(b, err, "cannot read the WAL: %s", buf_cstr(&cause));
+    }
     buf_deinit(&cause);
     return err;
 }
@@ -178,6 +181,7 @@ static int catch_up_database(struct boot *b)
     if (err == 0 && schema_of(b)->consistent_index >= b->snap.index) {
         return 0;
     }
+    error_facts_set(CAUSE_DATABASE_UNUSABLE, "");
     /* The message for a missing file is etcd's, because scripts match it. */
     return boot_fail(b, err == 0 || err == ERR_NOT_FOUND ? ERR_DATABASE : map_database_error(err),
                      "database file (%s/db index %llu) does not match with snapshot (index %llu): "
@@ -212,6 +216,7 @@ static int read_wal(struct boot *b)
     } else if (err == ERR_NO_SPACE) {
         err = boot_fail(b, err, "cannot write to %s: %s", d->wal_dir, buf_cstr(&cause));
     } else if (err != 0) {
+        error_facts_set(CAUSE_WAL_UNREADABLE, "");
         err = boot_fail(b, err, "cannot read the WAL: %s", buf_cstr(&cause));
     }
     buf_deinit(&cause);
@@ -227,6 +232,7 @@ static int check_wal_covers_database(struct boot *b)
 {
     raft_index last = b->contents.last;
     if (schema_of(b)->consistent_index > last) {
+        error_facts_set(CAUSE_DATABASE_UNUSABLE, "");
         return boot_fail(
             b, ERR_CORRUPT,
             "the database holds entry %llu but the WAL in %s ends at %llu: WAL files are "
@@ -248,6 +254,7 @@ static int load_snapshot(struct boot *b)
     struct wal_options o = wal_options_of(b->d, NULL);
     int err = wal_snapshot_fill_term(&o, &b->snap);
     if (err != 0) {
+        error_facts_set(CAUSE_DATABASE_UNUSABLE, "");
         return boot_fail(b, err,
                          "the Raft snapshot at index %llu has no term, and its entry in the WAL "
                          "cannot be read: %s; " DB_GENERATION_RECOVERY_HINT,
@@ -336,6 +343,7 @@ static int repair_database(struct boot *b)
     struct buf cause = BUF_INIT;
     int err = membership_replay(&sources, &repair.cluster, &cause);
     if (err != 0) {
+        error_facts_set(CAUSE_DATABASE_UNUSABLE, "");
         err = boot_fail(b, err,
                         "cannot determine the cluster's members from %s: %s. Nothing was changed. "
                         "To continue, " DB_GENERATION_RECOVERY_HINT,
@@ -710,6 +718,7 @@ static int open_new(struct boot *b)
     struct driver *d = b->d;
     ensure(d->core == NULL);
     if (schema_of(b)->consistent_index > 0) {
+        error_facts_set(CAUSE_WAL_MISSING, "");
         return boot_fail(b, ERR_CORRUPT,
                          "%s/db holds entries up to %llu, but there is no WAL in %s; check "
                          "--wal-dir, or restore the member from a snapshot",

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "health/conditions.h"
 
+#include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -40,4 +41,26 @@ const char *condition_severity_name(enum condition_severity severity)
     static const char *const names[] = {"note", "warning", "critical"};
     ensure(severity <= CONDITION_CRITICAL);
     return names[severity];
+}
+
+void condition_duration_text(struct buf *out, double s)
+{
+    static const struct {
+        double s;
+        const char *unit;
+    } units[] = {{86400, "days"}, {3600, "hours"}, {60, "minutes"}, {1, "s"}, {0, "ms"}};
+    size_t i = 0;
+    while (i + 1 < ARRAY_LEN(units) && fabs(s) < 2 * units[i].s) {
+        i++;
+    }
+    i = fabs(s) >= 1 && i + 1 == ARRAY_LEN(units) ? i - 1 : i; /* 1.5 s, not 1500 ms */
+    double value = i + 1 == ARRAY_LEN(units) ? s * 1000 : s / units[i].s;
+    buf_printf(out, "%.*f %s", i == 3 && fabs(value) < 10 ? 1 : 0, value, units[i].unit);
+}
+
+void condition_expiry_text(struct buf *out, double left_s)
+{
+    buf_append_cstr(out, left_s < 0 ? "expired " : "expires in ");
+    condition_duration_text(out, fabs(left_s));
+    buf_append_cstr(out, left_s < 0 ? " ago" : "");
 }

@@ -18,6 +18,15 @@
 
 enum { CONDITION_DETAIL_BYTES = 320 };
 
+/* The limits by which a member judges itself, and by which `doctor` judges an etcd member. */
+enum {
+    HEALTH_FSYNC_MS = 100,
+    HEALTH_ROUND_TRIP_MS = 150,
+    HEALTH_QUOTA_PERCENT = 80,
+    HEALTH_LEADER_CHANGES = 3,
+    HEALTH_CERTIFICATE_S = 21 * 86400, /* a third of it is urgent */
+};
+
 enum condition_id {
 #define CONDITION(id, ...) CONDITION_##id,
 #include "health/conditions.def"
@@ -47,6 +56,7 @@ struct condition {
     const char *check_text; /* etcd's text for that line; NULL: condition_text */
     const char *alarm;      /* etcd's name for /health?exclude=; or NULL */
     bool is_etcd;           /* etcd defines it, and the probes treat it exactly as etcd does */
+    bool needs_quorum;      /* for `action` */
     bool is_cluster_wide;   /* several members report the same problem; `doctor` prints it once */
 };
 
@@ -69,6 +79,11 @@ condition_raise(struct condition_set *set, enum condition_id id, const char *for
 
 /* Appends "cairn: SUMMARY" or "cairn: SUMMARY: DETAIL" to `out`. */
 void condition_text(const struct condition_set *set, enum condition_id id, struct buf *out);
+
+/* Appends a rounded duration, such as "1.5 s" or "36 hours". */
+void condition_duration_text(struct buf *out, double s);
+/* Appends "expires in 5 days", or for a negative time, "expired 13 s ago". */
+void condition_expiry_text(struct buf *out, double left_s);
 
 /* Returns "note", "warning" or "critical". */
 const char *condition_severity_name(enum condition_severity severity);

@@ -1,5 +1,5 @@
 console_files = []
-foreach name : ['style.css', 'icon.svg', 'api.js', 'dom.js', 'charts.js', 'costs.js', 'metrics.js', 'findings.js',
+foreach name : ['style.css', 'icon.svg', 'api.js', 'dom.js', 'charts.js', 'costs.js', 'metrics.js',
     'overview.js', 'value.js', 'keys.js', 'watch.js', 'main.js']
   console_files += meson.project_source_root() / 'console' / name
 endforeach
@@ -28,7 +28,7 @@ httpapi_json_lib = static_library('cairn_web_json', files('grpc_mapping.c', 'gat
 httpapi_json_dep = declare_dependency(link_with: httpapi_json_lib, sources: messages_def,
   dependencies: [net_dep, grpc_dep])
 
-httpapi_lib = static_library('cairn_httpapi', files('access.c', 'console.c', 'debug.c', 'httpapi.c', 'health.c'), console_def,
+httpapi_lib = static_library('cairn_httpapi', files('access.c', 'console.c', 'console_assets.c', 'debug.c', 'httpapi.c', 'health.c'), console_def,
   include_directories: inc, dependencies: [httpapi_json_dep, service_dep, net_dep, metrics_dep])
 httpapi_dep = declare_dependency(link_with: httpapi_lib,
   dependencies: [httpapi_json_dep, service_dep, net_dep, metrics_dep])

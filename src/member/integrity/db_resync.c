@@ -48,6 +48,7 @@ struct resync {
     uint64_t next_log_ms;
     unsigned transfers; /* requests that a peer accepted */
     /* The received snapshot. */
+    bool is_forbidden; /* `text` is about a response with status 403 */
     bool has_database;
     struct raft_message message;
     struct raft_snapshot snapshot;
@@ -183,8 +184,14 @@ static void record_rejection(struct resync *r, const struct net_response *a)
 {
     const struct strv *urls = peer_urls(r->transport, r->peer_id);
     struct buf reason = BUF_INIT;
+    /* Without a quorum, the sender's linearizable read fails (400) or outlasts the request. */
+    bool lacks_quorum = needs_quorum(r) && (a->status == 400 || a->err == ERR_TIMED_OUT);
+    if (a->err != 0 && r->is_forbidden) {
+        return; /* a member's refusal explains more than a failed connection */
+    }
+    r->is_forbidden = a->status == 403;
     if (a->err != 0) {
-        buf_append_cstr(&reason, err_text(a->err));
+        buf_append_cstr(&reason, a->tls_error[0] != '\0' ? a->tls_error : err_text(a->err));
     } else if (a->status == 404) {
         buf_append_cstr(&reason, "it runs etcd or an older version of Cairn");
     } else {
@@ -193,9 +200,9 @@ static void record_rejection(struct resync *r, const struct net_response *a)
     const char *reason_text = buf_cstr(&reason);
     (void)snprintf(r->text, sizeof(r->text), "%s did not send its database: %.*s%s", urls->items[0],
                    (int)strcspn(reason_text, "\n"), reason_text,
-                   a->status == 403  ? " (or with --peer-allow-insecure-extensions)"
-                   : needs_quorum(r) ? WITHOUT_QUORUM
-                                     : "");
+                   a->status == 403 ? " (or with --peer-allow-insecure-extensions)"
+                   : lacks_quorum   ? WITHOUT_QUORUM
+                                    : "");
     buf_deinit(&reason);
 }
 

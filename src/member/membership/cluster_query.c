@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/error_text.h"
 #include "base/log.h"
 
 enum join_phase { JOIN_MEMBERS, JOIN_VERSIONS, JOIN_DONE };
@@ -173,6 +174,7 @@ static int match(struct cluster_query *j)
         err = ERR_INVALID;
     }
     if (err != 0) {
+        error_facts_set(CAUSE_NOT_ADDED, "");
         buf_append_cstr(&text, "error validating peerURLs ");
         describe(j, &text);
         buf_printf(&text, ": %s", buf_cstr(&reason));
@@ -225,6 +227,7 @@ static int reject_if_bootstrapped(struct cluster_query *j)
     }
     char text[SCHEMA_ID_KEY_MAX + 40];
     (void)snprintf(text, sizeof(text), "member %" PRIx64, self->id);
+    error_facts_set(CAUSE_ALREADY_BOOTSTRAPPED, "");
     return fail(j, ERR_EXISTS, text, " has already been bootstrapped");
 }
 
@@ -345,14 +348,17 @@ static int finish_existing(struct cluster_query *j, struct semver *out_version)
 {
     static const char what[] = "cannot fetch cluster info from peer urls: ";
     if (!j->has_cluster) {
+        error_facts_set(CAUSE_CLUSTER_UNREACHABLE, "");
         return fail(j, ERR_NOT_FOUND, what,
                     j->is_empty ? "failed to get raft cluster member(s) from the given URLs"
                                 : "could not retrieve cluster information from the given URLs");
     }
     if (version_of_joined_cluster(j->peer_versions, j->local.count, out_version) != 0) {
+        error_facts_set(CAUSE_CLUSTER_INCOMPATIBLE, "");
         return fail(j, ERR_VERSION, "incompatible with current running cluster", "");
     }
     if (membership_learner_count(&j->remotes) > j->opts.max_learners) {
+        error_facts_set(CAUSE_TOO_MANY_LEARNERS, "");
         return fail(j, ERR_LIMIT, "membership: too many learner members in cluster", "");
     }
     return reject_if_bootstrapped(j);

@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "membership/initial_cluster.h"
+#include "base/error_text.h"
 
 #include <inttypes.h>
 
@@ -172,6 +173,7 @@ static int check_local_name(const struct initial_cluster *ic, const char *name, 
         return 0;
     }
     struct buf text = BUF_INIT;
+    error_facts_set(CAUSE_NAME_NOT_LISTED, "");
     buf_printf(&text, "couldn't find local name \"%s\" in the initial cluster configuration", name);
     return reject(error, &text);
 }

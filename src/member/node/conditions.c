@@ -11,6 +11,7 @@
 
 /* Connections between members are reestablished within this time after a start or a restart. */
 enum { PEER_SETTLE_MS = 5000 };
+enum { SNAPSHOT_SLOW_MS = 10000 };
 
 static void collect_alarms(struct core *core, struct condition_set *set)
 {
@@ -30,6 +31,10 @@ static void collect_raft(const struct node *n, struct condition_set *set)
     core_status(driver_core(n->parts.driver), &st);
     if (st.leader != 0 && st.applied >= st.committed) {
         service_stale_watches_raise(n->parts.service, set);
+    }
+    uint64_t percent = st.quota > 0 ? st.db_used * 100 / (uint64_t)st.quota : 0;
+    if (percent >= HEALTH_QUOTA_PERCENT && !core_is_nearly_full(driver_core(n->parts.driver))) {
+        condition_raise(set, CONDITION_QUOTA_USAGE_HIGH, "%" PRIu64 " %% is used", percent);
     }
     condition_raise_if(set, CONDITION_NO_LEADER, st.leader == 0);
     condition_raise_if(set, CONDITION_LEARNER, st.raft.is_learner);
@@ -124,8 +129,15 @@ static void collect_peers(const struct node *n, struct condition_set *set)
     for (size_t i = 0; i < members->count; i++) {
         const struct member *m = &members->members[i];
         struct peer_status st;
-        if (m->name[0] != '\0' && peer_status(n->parts.transport, m->id, &st) == 0 &&
-            !st.is_active) {
+        if (m->name[0] == '\0' || peer_status(n->parts.transport, m->id, &st) != 0) {
+            continue;
+        }
+        uint64_t sending_ms =
+            st.snapshot_since_ms == 0 ? 0 : env_mono_ms(n->config.env) - st.snapshot_since_ms;
+        if (st.is_active && sending_ms > SNAPSHOT_SLOW_MS) {
+            condition_raise(set, CONDITION_SNAPSHOT_SLOW, "%s, for %" PRIu64 " s", m->name,
+                            sending_ms / 1000);
+        } else if (!st.is_active) {
             condition_raise(set, CONDITION_PEER_UNREACHABLE, "from %s to %s: %s",
                             n->config.driver.name, m->name,
                             st.last_error[0] != '\0' ? st.last_error : "no response");

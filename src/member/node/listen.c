@@ -5,6 +5,7 @@
  */
 #include <string.h>
 
+#include "base/error_text.h"
 #include "node/internal.h"
 #include "base/log.h"
 #include "base/url.h"
@@ -18,6 +19,13 @@ static int bind_failed(const struct node_config *c, int err, const char *addr, s
     } else {
         buf_append_cstr(error, err_text(err));
     }
+    error_facts_set(is_unix                 ? CAUSE_NONE
+                    : err == ERR_EXISTS     ? CAUSE_PORT_IN_USE
+                    : err == ERR_NO_ADDRESS ? CAUSE_NO_SUCH_ADDRESS
+                    : err == ERR_ACCESS     ? CAUSE_PORT_PRIVILEGED
+                    : err == ERR_INVALID    ? CAUSE_PORT_INVALID
+                                            : CAUSE_NONE,
+                    addr);
     return err;
 }
 

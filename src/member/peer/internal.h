@@ -203,6 +203,7 @@ struct peer {
     bool is_remote;
     bool is_stopped;
     uint64_t active_since_ms;
+    uint64_t snapshot_since_ms; /* see peer_status */
     bool was_inactive_logged;
     char *last_error; /* NULL if active or never tried */
     struct semver version;

@@ -182,6 +182,7 @@ struct peer_status {
     bool can_send[PEER_CHANNEL_COUNT];    /* the peer's stream request is attached */
     bool can_receive[PEER_CHANNEL_COUNT]; /* our stream request is open */
     uint64_t rtt_ns;                      /* of the last probe; 0 if none */
+    uint64_t snapshot_since_ms;           /* start of the snapshot that is being sent to it, or 0 */
     bool is_probe_ok;
     const char *last_error; /* why it is inactive, or ""; valid for this loop iteration */
     struct peer_stats stats;

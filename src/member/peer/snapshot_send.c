@@ -70,6 +70,7 @@ static void finish(struct snap_out *out, int err)
     }
     net_http_client_destroy(out->client);
     out->client = NULL;
+    out->peer->snapshot_since_ms = 0;
     out->peer = NULL;
     struct buf size = BUF_INIT;
     gocompat_size(&size, out->at);
@@ -255,6 +256,7 @@ void peer_send_snapshot(struct peer_transport *t, const struct peer_snapshot *s)
     }
     list_push_back(&t->snaps_out, &out->node);
     t->snaps_out_count++;
+    p->snapshot_since_ms = now_of(out);
     out->chunk = mem_alloc(LIMIT_PEER_SNAPSHOT_CHUNK);
     out->progress_ms = now_of(out);
     struct buf size = BUF_INIT;

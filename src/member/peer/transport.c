@@ -417,6 +417,7 @@ static void status_of(const struct peer *p, struct peer_status *out)
         .is_active = p->active_since_ms != 0,
         .active_since_ms = p->active_since_ms,
         .version = p->version,
+        .snapshot_since_ms = p->snapshot_since_ms,
         .rtt_ns = p->probe.rtt_ns,
         .is_probe_ok = p->probe.is_ok,
         .last_error = p->last_error == NULL ? "" : p->last_error,

@@ -22,6 +22,7 @@ static void append_condition(struct buf *out, const struct condition *c, const c
     wire_append_bytes(&row, 4, slice_cstr(detail));
     wire_append_bytes(&row, 5, slice_cstr(c->action));
     wire_append_u64(&row, 6, c->is_cluster_wide);
+    wire_append_u64(&row, 7, c->needs_quorum);
     wire_append_message(out, 1, buf_slice(&row));
     buf_deinit(&row);
 }
@@ -41,11 +42,8 @@ static void on_message(struct grpc_call *call, struct slice msg)
             append_condition(out, &conditions[id], set.detail[id]);
         }
     }
-    if (s->o.ca_digests != NULL) {
-        wire_append_bytes(out, 2, s->o.ca_digests(s->o.observer_arg));
-        wire_append_u64(out, 3, core_member_id(s->core));
-        struct env_clock *clock = driver_env(s->driver)->clock;
-        wire_append_u64(out, 4, (uint64_t)(clock->ops->wall_ns(clock) / 1000000000));
+    if (s->o.append_health != NULL) {
+        s->o.append_health(s->o.observer_arg, call, out);
     }
     grpc_call_finish_unary(call, buf_slice(out));
 }

@@ -112,10 +112,9 @@ struct service_options {
      * 0 means that its last proposal was canceled before it reached Raft and will never be applied.
      * May be NULL. */
     void (*on_proposal)(void *arg, struct grpc_call *call, uint64_t id);
-    /* Returns the digests of the CAs in use (certificates/renewal.h), or an empty slice. May be
-     * NULL. */
-    struct slice (*ca_digests)(void *arg);
-    void *observer_arg; /* for on_range, on_proposal and ca_digests */
+    /* Appends the fields of HealthStatusResponse that follow the conditions. May be NULL. */
+    void (*append_health)(void *arg, struct grpc_call *call, struct buf *out);
+    void *observer_arg; /* for on_range, on_proposal and append_health */
     /* Adds the member's active conditions to an empty set. May be NULL. */
     void (*conditions)(void *arg, struct condition_set *set);
     void *conditions_arg;

@@ -80,6 +80,16 @@ static void on_restore(void *arg, struct net_http_req *req)
     buf_deinit(&out);
 }
 
+/* The other members take status 404 as the sign of etcd. */
+static void on_peer_request(void *arg, struct net_http_req *req)
+{
+    if (slice_equal_cstr(net_http_path(req), BARRIER_STATUS_PATH)) {
+        on_restore(arg, req);
+    } else {
+        respond(req, 503, "text/plain; charset=utf-8", SLICE_LIT("it waits for its cluster\n"));
+    }
+}
+
 static void on_live(void *arg, struct net_http_req *req)
 {
     (void)arg;
@@ -179,7 +189,7 @@ int startup_listen(struct startup *st)
         {.prefix = "/readyz", .buffers_body = true, .on_request = on_ready, .arg = st},
         {.prefix = "/health", .buffers_body = true, .on_request = on_health, .arg = st}};
     st->peer_handler = (struct net_http_handler){
-        .prefix = BARRIER_STATUS_PATH, .buffers_body = true, .on_request = on_restore, .arg = st};
+        .prefix = "/cairn/", .buffers_body = true, .on_request = on_peer_request, .arg = st};
     peer_access_init(&st->access, st->env, st->options.config->allows_insecure_extensions,
                      member_urls, st);
     memcpy(st->health_handlers, health_handlers, sizeof(health_handlers));

@@ -135,6 +135,8 @@ static int disk_read(struct manual_restore *m, bool replays)
         from.wal_dir = env_exists(from.disk, separate_wal) ? separate_wal : "";
     }
     int err = offline_member_open(&from, &member, st->error);
+    buf_append_cstr(st->error,
+                    offline_member_is_corruption(err) ? OFFLINE_MEMBER_CORRUPT_ADVICE : "");
     if (err == ERR_LOCKED && !replays) {
         buf_clear(st->error);
         err = 0;

@@ -4,6 +4,7 @@
  */
 #include <string.h>
 
+#include "base/error_text.h"
 #include "base/log.h"
 #include "driver/resync_marker.h"
 #include "env/data_dir.h"
@@ -109,6 +110,7 @@ void startup_resync_advise(struct startup *st)
                                      "(see the previous log line)");
     } else if (st->result->resync_err == ERR_LOCKED) {
         buf_clear(&st->failure);
+        error_facts_set(CAUSE_DIRECTORY_LOCKED, "");
         buf_printf(&st->failure, "the data directory %s is in use: another process is repairing it",
                    st->member->data_dir);
     }

@@ -8,6 +8,7 @@
  */
 #include <inttypes.h>
 
+#include "base/error_text.h"
 #include "base/log.h"
 #include "driver/resync_marker.h"
 #include "membership/initial_cluster.h"
@@ -167,6 +168,7 @@ static int member_open(struct startup *st)
     }
     st->options.config->markers = st->markers;
     st->options.config->driver.must_exist = st->result->has_data;
+    error_facts_set(CAUSE_NONE, "");
     int err = st->options.open_member(st->options.arg, &cause);
     st->is_open = err == 0;
     if (st->is_open && !st->result->has_data) { /* a failed first start keeps a staged member */

@@ -88,6 +88,12 @@ static int open_backend(struct db_generation *e, struct buf *error)
             "commit; keep the file, and " DB_GENERATION_RECOVERY_HINT,
             path);
     }
+    if (err != 0) {
+        error_facts_set(err == ERR_LOCKED     ? CAUSE_DIRECTORY_LOCKED
+                        : err == ERR_NO_SPACE ? CAUSE_DISK_FULL
+                                              : CAUSE_DATABASE_UNUSABLE,
+                        path);
+    }
     mem_free(path);
     return err;
 }
@@ -98,6 +104,7 @@ static int report_corrupt_bucket(const struct db_generation *e, struct buf *erro
                                  const char *what)
 {
     struct buf cause = BUF_INIT;
+    error_facts_set(CAUSE_DATABASE_UNUSABLE, "");
     backend_error(e->backend, &cause);
     buf_printf(error,
                "the database %s/db has a corrupt bucket %s: %s%s%s; keep the file, "

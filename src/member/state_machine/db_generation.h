@@ -23,7 +23,8 @@
 
 /* Advice appended to errors about an unusable database. */
 #define DB_GENERATION_RECOVERY_HINT                                                                \
-    "replace the member with `cairnctl member replace`. If the cluster has no quorum or no other " \
+    "replace the member (docs/how-to/replace-member.md). If the cluster has no quorum or no "      \
+    "other "                                                                                       \
     "member, see docs/how-to/disaster-recovery.md#if-the-surviving-disk-is-corrupt"
 
 /* The options, and everything that they point to, must outlive the generation. */

@@ -79,6 +79,7 @@ void net_server_destroy(struct net_server *s)
 
 static void on_accept(void *arg, struct env_conn *conn)
 {
+    conn->is_monitored = ((const struct net_listener *)arg)->opts.is_peer;
     net_conn_accept(arg, conn);
 }
 
@@ -300,4 +301,16 @@ void net_server_stop(struct net_server *s, uint64_t grace_ms, void (*on_stopped)
     }
     s->grace_timer.fire = on_grace_timeout;
     s->env->exec->ops->timer_start(s->env->exec, &s->grace_timer, grace_ms);
+}
+
+void net_server_common_names(struct net_server *s, struct strv *out)
+{
+    LIST_FOREACH (&s->conns, node) {
+        const struct net_conn *c = LIST_ENTRY(node, struct net_conn, node);
+        const struct net_tls *tls = c->h2 != NULL ? c->transport.tls : NULL;
+        const char *name = tls != NULL ? tls->ops->peer_common_name(tls) : "";
+        if (name[0] != '\0' && out->count < NET_COMMON_NAMES_MAX && !strv_contains(out, name)) {
+            strv_add(out, slice_cstr(name));
+        }
+    }
 }

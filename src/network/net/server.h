@@ -19,6 +19,7 @@
 #ifndef NET_SERVER_H
 #define NET_SERVER_H
 
+#include "base/strv.h"
 #include "env/env.h"
 #include "grpc/server.h"
 #include "net/http.h"
@@ -107,5 +108,8 @@ void net_server_destroy(struct net_server *s);
 void net_server_set_memory_pressure(struct net_server *s, bool is_under_pressure);
 /* Returns the server's counters. */
 const struct net_server_stats *net_server_stats(const struct net_server *s);
+enum { NET_COMMON_NAMES_MAX = 64 };
+/* Adds the distinct common names of the certificates of gRPC connections, up to NET_COMMON_NAMES_MAX. */
+void net_server_common_names(struct net_server *s, struct strv *out);
 
 #endif

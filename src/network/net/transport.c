@@ -81,6 +81,7 @@ static void handle_feed_result(struct net_transport *t, int err, struct slice pl
     bool is_within_limit = count_tls_response(t, cipher.len);
     write_cipher(t, cipher);
     if (!is_within_limit || (err < 0 && err != ERR_END)) {
+        t->tls_err = err;
         net_transport_close(t, ALERT_FLUSH_MS);
         return;
     }

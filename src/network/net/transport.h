@@ -48,6 +48,7 @@ struct net_transport {
     const struct net_transport_ops *ops;
     struct net_scratch *scratch;
     struct buf backlog; /* received during an offloaded step or a DNS check */
+    int tls_err;        /* why TLS failed, or 0 */
     bool is_up;
     bool is_offloaded; /* the owner has the TLS object */
     bool awaits_dns_check;

@@ -276,7 +276,7 @@ enum tls_verify_result tls_verify_chain(const struct tls_verify_options *opts, X
     if (opts->host != NULL && !tls_matches_host(leaf, opts->host)) {
         buf_append_cstr(error, prefix);
         tls_host_error(leaf, opts->host, error);
-        return TLS_VERIFY_FAILED;
+        return TLS_VERIFY_WRONG_HOST;
     }
     enum tls_verify_result result = TLS_VERIFY_OK;
     X509_STORE_CTX *ctx = context_create(opts->roots, leaf, presented);

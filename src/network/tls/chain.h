@@ -22,6 +22,7 @@ enum tls_verify_result {
     TLS_VERIFY_OK,
     TLS_VERIFY_UNKNOWN_AUTHORITY,
     TLS_VERIFY_EXPIRED,
+    TLS_VERIFY_WRONG_HOST,
     TLS_VERIFY_FAILED, /* anything else */
 };
 

@@ -32,6 +32,7 @@ struct tls_conn {
     struct buf common_name;
     struct buf server_name;
     struct buf error;
+    enum tls_verify_result verdict;
     struct buf backlog; /* ciphertext received while awaiting the DNS check */
     const char *preferred_alpn;
     const char *alpn;
@@ -208,21 +209,35 @@ static int fail(struct tls_conn *t, int err)
     return err;
 }
 
+static int client_failure(const struct tls_conn *t, int reason)
+{
+    switch (reason) {
+    case SSL_R_WRONG_VERSION_NUMBER: return ERR_NOT_TLS;
+    case SSL_AD_REASON_OFFSET + SSL_AD_NO_APPLICATION_PROTOCOL: return ERR_NO_PROTOCOL;
+    case SSL_AD_REASON_OFFSET + SSL_AD_CERTIFICATE_REQUIRED: return ERR_OWN_CERT_MISSING;
+    case SSL_AD_REASON_OFFSET + SSL_AD_UNKNOWN_CA: return ERR_OWN_CERT_UNTRUSTED;
+    case SSL_AD_REASON_OFFSET + SSL_AD_CERTIFICATE_EXPIRED: return ERR_OWN_CERT_EXPIRED;
+    case SSL_AD_REASON_OFFSET + SSL_AD_BAD_CERTIFICATE: return ERR_OWN_CERT_REJECTED;
+    default:
+        return t->verdict == TLS_VERIFY_UNKNOWN_AUTHORITY ? ERR_CERT_UNTRUSTED
+               : t->verdict == TLS_VERIFY_EXPIRED         ? ERR_CERT_EXPIRED
+               : t->verdict == TLS_VERIFY_WRONG_HOST      ? ERR_CERT_NAME
+                                                          : ERR_MALFORMED;
+    }
+}
+
 /* Fails the connection. An error text set by a callback takes precedence over OpenSSL's error
  * queue. */
 static int fail_ssl(struct tls_conn *t)
 {
     int reason = ERR_GET_REASON(ERR_peek_error());
-    if (t->error.len > 0) {
-        return fail(t, ERR_MALFORMED);
-    }
-    if (reason == SSL_R_CERTIFICATE_VERIFY_FAILED) {
+    if (t->error.len == 0 && reason == SSL_R_CERTIFICATE_VERIFY_FAILED) {
         buf_append_cstr(&t->error, "tls: failed to verify certificate: x509: unknown reason");
-        return fail(t, ERR_MALFORMED);
+    } else if (t->error.len == 0) {
+        tls_error_text(&t->error);
     }
-    tls_error_text(&t->error);
     ERR_clear_error();
-    return fail(t, ERR_MALFORMED);
+    return fail(t, t->is_server ? ERR_MALFORMED : client_failure(t, reason));
 }
 
 /* ---- handshake callbacks ---- */
@@ -352,6 +367,7 @@ int tls_conn_on_verify(X509_STORE_CTX *ctx, void *arg)
     buf_clear(&t->error);
     enum tls_verify_result v =
         tls_verify_chain(&opts, leaf, X509_STORE_CTX_get0_untrusted(ctx), &t->error);
+    t->verdict = v;
     if (v != TLS_VERIFY_OK) {
         X509_STORE_CTX_set_error(ctx, alert_code(t, v));
         return 0;

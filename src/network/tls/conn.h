@@ -38,7 +38,7 @@ void tls_conn_destroy(struct tls_conn *t);
 /* Consumes ciphertext. Appends plaintext to `in` and bytes to send to `out`. A client starts the
  * handshake with an empty feed.
  *
- * Returns 0, ERR_END if the peer closed cleanly after the data in `in`, ERR_MALFORMED for a
+ * Returns 0, ERR_END if the peer closed cleanly after the data in `in`, on a client one of ERR_NOT_TLS to ERR_OWN_CERT_REJECTED, ERR_MALFORMED for another
  * handshake or record error, ERR_ACCESS if a check after the handshake failed, or ERR_CLOSED after
  * an earlier failure. */
 MUST_USE int tls_conn_feed(struct tls_conn *t, struct slice bytes, struct buf *in, struct buf *out);

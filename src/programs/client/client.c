@@ -31,6 +31,8 @@ struct link {
     struct env_timer timer;
     uint64_t backoff_ms;
     struct buf failure; /* reason for the last connection failure */
+    struct buf reason;  /* its innermost part */
+    int cause;
     enum link_state state;
 };
 
@@ -160,6 +162,7 @@ void client_destroy(struct client *c)
         link_close(&c->links[i]);
         client_endpoint_deinit(&c->links[i].endpoint);
         buf_deinit(&c->links[i].failure);
+        buf_deinit(&c->links[i].reason);
     }
     c->last_failed = NULL;
     LIST_FOREACH (&c->calls, node) {
@@ -203,6 +206,8 @@ struct client_endpoint_state client_endpoint_at(const struct client *c, size_t i
     return (struct client_endpoint_state){
         .addr = l->endpoint.addr,
         .failure = l->failure.len == 0 ? "" : (const char *)l->failure.data,
+        .cause = l->cause,
+        .reason = buf_slice(&l->reason),
         .timeout_err = l->channel != NULL ? net_channel_timeout_err(l->channel) : ERR_TIMED_OUT,
         .is_up = is_up,
         .tls = c->conf.tls,
@@ -220,6 +225,7 @@ bool client_is_idle(const struct client *c)
 static void failure_begin(struct link *l)
 {
     buf_clear(&l->failure);
+    buf_clear(&l->reason);
     l->client->last_failed = l;
 }
 
@@ -246,6 +252,7 @@ static void on_down(void *arg, int err, const char *text)
     failure_begin(l);
     buf_append_cstr(&l->failure, text[0] != '\0' ? text : err_text(err));
     (void)buf_cstr(&l->failure);
+    l->cause = net_channel_failure(l->channel, err, &l->reason);
     bool was_up = l->state == LINK_UP || l->state == LINK_DRAINING;
     net_channel_destroy(l->channel);
     l->channel = NULL;
@@ -295,6 +302,7 @@ static void link_connect(struct link *l)
     if (err != 0) {
         failure_begin(l);
         buf_printf(&l->failure, "%s: %s", l->endpoint.addr, err_text(err));
+        l->cause = err;
         (void)buf_cstr(&l->failure);
         l->channel = NULL;
         l->state = LINK_BACKOFF;

@@ -142,6 +142,8 @@ bool client_token_renew(struct client *c);
 struct client_endpoint_state {
     const char *addr;    /* as in struct client_endpoint */
     const char *failure; /* reason for the last connection failure, or "" */
+    int cause;           /* of that failure, as an ERR_* code; or 0 */
+    struct slice reason; /* the innermost part of `failure`; may be empty */
     int timeout_err;     /* while it is connecting, names the stage (net_transport_timeout_err) */
     bool is_up;
     /* expiry of the server's certificate (Unix time); 0 if not connected or none */

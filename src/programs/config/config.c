@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include "base/error_text.h"
 #include "os/os.h"
 #include "config/config.h"
 
@@ -233,6 +234,7 @@ static int check_client_urls(const struct flags *f, struct buf *error)
     enum flag_source listen = f->values[FLAG_ID_LISTEN_CLIENT_URLS].source;
     if ((listen == FLAG_BY_COMMAND || listen == FLAG_BY_ENV) &&
         !flag_is_given(f, FLAG_ID_ADVERTISE_CLIENT_URLS)) {
+        error_facts_set(CAUSE_NO_ADVERTISED_URL, "");
         buf_append_cstr(error, "--advertise-client-urls is required when --listen-client-urls is "
                                "set explicitly");
         return ERR_NOT_FOUND;
@@ -490,6 +492,7 @@ int config_check_cluster(const struct config *c, bool is_initialized, struct buf
     }
     int err = config_retention(c->flags, &retention, error);
     if (err == 0 && flag_int(c->flags, FLAG_ID_MAX_LEARNERS) < 0) {
+        error_facts_set(CAUSE_TOO_MANY_LEARNERS, "");
         buf_append_cstr(error, "membership: too many learner members in cluster");
         err = ERR_INVALID;
     }

@@ -392,6 +392,7 @@ static int set_from_command(struct flags *f, const struct flag_ref *n, const cha
     }
     int err = set_by_ref(f, n, text, FLAG_BY_COMMAND, &reason);
     if (err != 0) {
+        error_facts_set(CAUSE_FLAG_VALUE, n->name);
         buf_append_cstr(error, n->is_bool ? "invalid boolean value " : "invalid value ");
         gocompat_quote(error, slice_cstr(text));
         buf_printf(error, n->is_bool ? " for -%s: %s" : " for flag -%s: %s", n->name,
@@ -442,6 +443,7 @@ static int parse_one(struct flags *f, const char *arg, const char *next, size_t 
         if (len == 1 && name[0] == 'h') {
             return ERR_END;
         }
+        error_facts_set(CAUSE_FLAG_UNKNOWN, name);
         buf_printf(error, "flag provided but not defined: -%.*s", (int)len, name);
         return ERR_INVALID;
     }
@@ -486,6 +488,7 @@ int flags_parse(struct flags *f, char *const *argv, size_t count, struct buf *er
         }
         if (is_end || arg[0] != '-' || arg[1] == 0) {
             gocompat_quote(error, slice_cstr(is_end ? argv[i + 1] : arg));
+            error_facts_set(CAUSE_NOT_A_FLAG, "");
             buf_append_cstr(error, " is not a valid flag");
             return ERR_UNSUPPORTED;
         }

@@ -4,10 +4,13 @@
  */
 #include <strings.h>
 
+#include "base/gocompat.h"
 #include "ctl/call.h"
 #include "ctl/kv_req.h"
 #include "cli/print_text.h"
+#include "ctl/member_query.h"
 #include "os/os.h"
+#include "wire/conditions.pb-c.h"
 
 enum { PASSWORD_MAX = 1 << 20 };
 
@@ -53,6 +56,69 @@ static int create_root_role(struct ctl *c, struct client *client)
                                       &etcdserverpb__auth_user_grant_role_response__descriptor);
 }
 
+static bool has_role(struct ctl *c, struct client *client, struct slice user)
+{
+    struct buf body = BUF_INIT, reply = BUF_INIT;
+    Etcdserverpb__AuthUserGetResponse r;
+    wire_append_bytes(&body, 1, user);
+    bool has = ctl_rpc(c, client, "/etcdserverpb.Auth/UserGet", CTL_RETRYABLE, buf_slice(&body),
+                       &reply) == 0 &&
+               ctl_unpack(c, &etcdserverpb__auth_user_get_response__descriptor, buf_slice(&reply),
+                          &r.base) == 0 &&
+               r.n_roles > 0;
+    buf_deinit(&body);
+    buf_deinit(&reply);
+    return has;
+}
+
+/* Prints the member's connected certificates that have no role. Returns true if one of them is not
+ * the caller's, who can go on with --user. */
+static bool locked_out_print(struct ctl *c, struct client *cluster, const Etcdserverpb__Member *m)
+{
+    Cairnpb__HealthStatusRequest request = CAIRNPB__HEALTH_STATUS_REQUEST__INIT;
+    Cairnpb__HealthStatusResponse r = {0};
+    struct client *client;
+    bool has_others = false;
+    if (ctl_connect_member(c, m, &client) == 0) {
+        (void)!ctl_rpc_pb(c, client, "/cairnpb.Health/Status", CTL_RETRYABLE, &request.base,
+                          &cairnpb__health_status_response__descriptor, &r.base, NULL);
+        client_destroy(client);
+    }
+    if (!r.judges_itself) {
+        buf_printf(&c->err, "Warning: %s did not list its clients, so some may be locked out.\n",
+                   m->name);
+    }
+    for (size_t i = 0; i < r.n_certificates; i++) {
+        struct slice name = wire_pb_slice(r.certificates[i]);
+        if (!slice_equal_cstr(name, "root") && !has_role(c, cluster, name)) {
+            buf_append_cstr(&c->err, "The certificate ");
+            gocompat_quote(&c->err, name);
+            buf_printf(&c->err, " is connected to %s, but is not a user with a role.\n", m->name);
+            has_others = has_others || !slice_equal(name, wire_pb_slice(r.caller));
+        }
+    }
+    ctl_clear_failure(c);
+    return has_others;
+}
+
+static int lockout_check(struct ctl *c, struct client *client)
+{
+    Etcdserverpb__MemberListResponse list;
+    bool locks_out = false;
+    int rc = ctl_fetch_members(c, client, &list);
+    for (size_t i = 0; rc == 0 && i < list.n_members; i++) {
+        locks_out |=
+            list.members[i]->n_clienturls > 0 && locked_out_print(c, client, list.members[i]);
+    }
+    return !locks_out ? rc
+                      : cli_fail(&c->fail, CLI_RC_ERROR,
+                                 "authentication was not enabled, because it would lock out these "
+                                 "clients. For each, run "
+                                 "`cairnctl user add NAME --no-password` and `cairnctl user "
+                                 "grant-role NAME ROLE`; kube-apiserver needs the role root. If "
+                                 "they log in with a password, add --force");
+}
+
 int ctl_run_auth_enable(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
@@ -62,7 +128,10 @@ int ctl_run_auth_enable(struct cli_ctx *ctx)
     if (rc != 0) {
         return rc;
     }
-    rc = enable(c, client);
+    rc = c->is_etcd_name || c->tls.context == NULL || cli_bool(ctx, "force")
+             ? 0
+             : lockout_check(c, client);
+    rc = rc != 0 ? rc : enable(c, client);
     if (rc != 0 &&
         slice_equal_cstr(buf_slice(&c->error.desc), err_text(ERR_RPC_ROOT_ROLE_NOT_EXIST))) {
         rc = create_root_role(c, client);

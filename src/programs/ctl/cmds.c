@@ -350,6 +350,12 @@ static const struct cli_cmd snapshot_cmds[] = {
     END,
 };
 
+static const struct cli_flag auth_enable_flags[] = {
+    {"force", 0, CLI_BOOL, NULL,
+     "enable it although connected certificates have no user with a role", .is_cairn_only = true},
+    FLAGS_END,
+};
+
 static const struct cli_cmd auth_cmds[] = {
     {.use = "enable",
      .brief = "Enable authentication and role-based access control (RBAC)",
@@ -357,6 +363,7 @@ static const struct cli_cmd auth_cmds[] = {
                 "  @ user add root\n"
                 "  @ user grant-role root root\n"
                 "  @ auth enable",
+     .flags = auth_enable_flags,
      .run = ctl_run_auth_enable},
     {.use = "disable",
      .brief = "Disable authentication",
@@ -552,6 +559,12 @@ static const struct cli_flag doctor_flags[] = {
     FLAGS_END,
 };
 
+static const struct cli_flag console_flags[] = {
+    {"port", 0, CLI_UINT32, NULL, "port on 127.0.0.1; by default a free one"},
+    {"write", 0, CLI_BOOL, NULL, "allow editing and deleting keys"},
+    FLAGS_END,
+};
+
 static const struct cli_flag top_flags[] = {
     {"cluster", 0, CLI_BOOL, NULL, "query all members of the cluster and sum their statistics"},
     {"interval", 0, CLI_DURATION, "2s", "sampling interval"},
@@ -582,6 +595,16 @@ static const struct cli_cmd root_cmds[] = {
      .group = "cluster",
      .flags = doctor_flags,
      .run = ctl_run_doctor,
+     .is_cairn_only = true},
+    {.use = "console [options]",
+     .brief = "Serve the web console on localhost, with your credentials",
+     .detail =
+         "Prints a URL for your browser. The page shows all members, the findings of `doctor`, and "
+         "the keys, with Kubernetes objects as YAML. It also works against etcd.",
+     .example = "  @ console",
+     .group = "cluster",
+     .flags = console_flags,
+     .run = ctl_run_console,
      .is_cairn_only = true},
     {.use = "top [options]",
      .brief = "Show what causes load, what fills the database, and the slowest requests",

@@ -15,8 +15,12 @@
 #include "base/gocompat.h"
 #include "ctl/config_file.h"
 #include "ctl/ctl.h"
+#include "ctl/pki_cmd.h"
+#include "ctl/service.h"
+#include "membership/join_list.h"
 #include "os/os.h"
 #include "os/user_file.h"
+#include "utl/settings.h"
 
 #define VARIABLE "CAIRNCTL_CONFIG"
 
@@ -123,9 +127,9 @@ static bool are_endpoints_listed(struct ctl *c, const struct ctl_config *config)
 /* A command that is not listed here counts as one that modifies the cluster. */
 static bool is_read_only(struct ctl *c)
 {
-    static const char *const names[] = {"doctor", "get",      "hashkv", "health",
-                                        "list",   "save",     "status", "timetolive",
-                                        "top",    "validate", "wait",   "watch"};
+    static const char *const names[] = {"console",  "doctor", "get",    "hashkv",     "health",
+                                        "list",     "save",   "status", "timetolive", "top",
+                                        "validate", "wait",   "watch"};
     const struct cli_cmd *cmd = cli_cmd_of(c->cli);
     for (size_t i = 0; i < ARRAY_LEN(names); i++) {
         if (slice_equal_cstr(slice_make(cmd->use, cli_name_len(cmd)), names[i])) {
@@ -282,9 +286,55 @@ static int with_file(struct ctl *c,
     return rc;
 }
 
+/* ---- an installed member ---- */
+
+/* Members that set their own client URLs normally all use the same port. */
+static void member_endpoints(struct ctl *c, struct slice settings, const struct join_list *list,
+                             struct ctl_config *out)
+{
+    struct slice urls = member_settings_find(settings, "ETCD_ADVERTISE_CLIENT_URLS");
+    const char *port = strrchr(
+        ctl_cstr(c,
+                 urls.len > 0 ? urls : member_settings_find(settings, "ETCD_LISTEN_CLIENT_URLS")),
+        ':');
+    out->endpoints = arena_alloc(&c->cli->arena, list->count * sizeof(*out->endpoints));
+    for (const struct join_entry *e = list->items; e < list->items + list->count; e++) {
+        out->endpoints[out->endpoint_count++] =
+            slice_cstr(port != NULL ? ctl_pki_path(c, "https://%s%s", e->host, port)
+                                    : ctl_pki_path(c, "https://%s:%u", e->host, e->client_port));
+    }
+}
+
+/* root can read the member's CA key anyway, so the certificate grants it nothing new. */
+static int use_member(struct ctl *c)
+{
+    struct buf text = BUF_INIT, ignored = BUF_INIT;
+    struct join_list list = {0};
+    struct ctl_config config = {0};
+    int rc = ctl_service_file_read(c, MEMBER_SETTINGS_FILE, &text);
+    const char *dir = ctl_cstr(c, member_settings_find(buf_slice(&text), "CAIRN_PKI_DIR"));
+    if (rc == 0 && dir[0] != '\0' &&
+        join_list_parse(ctl_cstr(c, member_settings_find(buf_slice(&text), "CAIRN_JOIN")), &list,
+                        &ignored) == 0) {
+        member_endpoints(c, buf_slice(&text), &list, &config);
+        join_list_deinit(&list);
+        config.cacert = ctl_pki_path(c, "%s/ca.crt", dir);
+        rc = use_file(c, MEMBER_SETTINGS_FILE, &config);
+    }
+    if (rc == 0 && config.cacert != NULL && are_endpoints_listed(c, &config) &&
+        !is_identity_given(c) && !is_given(c, "password")) {
+        rc = ctl_pki_act_as_root(c, dir);
+    }
+    buf_wipe(&text);
+    buf_deinit(&ignored);
+    return rc;
+}
+
 int ctl_apply_config(struct ctl *c)
 {
-    return with_file(c, use_file);
+    bool is_unconfigured = !c->is_etcd_name && os_getenv(VARIABLE) == NULL &&
+                           find_file(c) == NULL && !is_given(c, "cacert");
+    return is_unconfigured && ctl_is_root() ? use_member(c) : with_file(c, use_file);
 }
 
 static int use_backup_key(struct ctl *c, const char *path, const struct ctl_config *config)

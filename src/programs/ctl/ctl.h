@@ -59,7 +59,8 @@ struct ctl {
     bool is_quiet;           /* exit with fail.rc, but print no "Error:" line */
     int transient_err;       /* ctl_rpc retries this error for up to a minute; 0 for none */
     struct client_tls tls;
-    struct client_tls dest_tls; /* make-mirror's destination */
+    struct net_tls_profile http1; /* `tls` for ctl_http_get */
+    struct client_tls dest_tls;   /* make-mirror's destination */
     /* Valid after ctl_load_settings. */
     const char *user;
     const char *password;
@@ -217,6 +218,8 @@ int ctl_run_member_replace(struct cli_ctx *ctx);
 int ctl_run_quota(struct cli_ctx *ctx);
 /* Runs `doctor`. */
 int ctl_run_doctor(struct cli_ctx *ctx);
+/* Runs `console`. */
+int ctl_run_console(struct cli_ctx *ctx);
 /* Runs `top`. */
 int ctl_run_top(struct cli_ctx *ctx);
 /* Runs `backup status`. */

@@ -7,6 +7,7 @@
 
 #include "base/gocompat.h"
 #include "base/json.h"
+#include "base/strv.h"
 #include "cli/print_text.h"
 
 enum { LINE_WIDTH = 100, INDENT = 10 };
@@ -25,12 +26,14 @@ static bool is_finding(const struct doctor_check *check, double value)
     return check->is_below ? value < check->limit : value > check->limit;
 }
 
-/* An earlier, more severe row with the same name has already matched. */
+/* An earlier, more severe row with the same name has already matched, or a check has found this condition. */
 static bool is_duplicate(const struct doctor_findings *f, const struct doctor_finding *finding)
 {
     for (size_t i = 0; i < f->count; i++) {
-        if (f->items[i].member == finding->member &&
-            strcmp(f->items[i].check->name, finding->check->name) == 0) {
+        const struct doctor_check *a = f->items[i].check, *b = finding->check;
+        if ((f->items[i].member == finding->member || b->is_cluster_wide) &&
+            (strcmp(a->name, b->name) == 0 ||
+             (b->is_verbatim && strcmp(a->identifier, b->identifier) == 0))) {
             return true;
         }
     }
@@ -45,22 +48,6 @@ static void add(struct doctor_findings *f, struct doctor_finding finding)
     }
 }
 
-/* `member` is NULL for a cluster-wide condition. */
-static bool is_covered(const struct doctor_findings *f, const struct doctor_check *condition,
-                       const struct doctor_member *member)
-{
-    for (size_t i = 0; i < f->count; i++) {
-        const struct doctor_check *check = f->items[i].check;
-        /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): every finding has a check. */
-        if (check->covers != NULL && check->severity >= condition->severity &&
-            (member == NULL || f->items[i].member == member) &&
-            slice_has_prefix(slice_cstr(condition->name), slice_cstr(check->covers))) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static void add_conditions(struct doctor_findings *f, const struct doctor_state *s,
                            const struct doctor_member *m)
 {
@@ -69,22 +56,102 @@ static void add_conditions(struct doctor_findings *f, const struct doctor_state 
         const struct doctor_member *about = condition->is_cluster_wide ? NULL : m;
         /* `reported` has the backup's problems in detail, after a fresh check of the repository. */
         bool is_reported = s->reported != NULL && strcmp(condition->name, "backup_problem") == 0;
-        if (!is_reported && !is_covered(f, condition, about)) {
+        if (!is_reported) {
             add(f, (struct doctor_finding){condition, about, 1});
         }
     }
 }
 
-/* A stable sort by severity. */
-static void sort(struct doctor_findings *f)
+/* ---- causes and consequences ---- */
+
+#define OF_AN_ABSENCE "peer_unreachable no-response not-supported"
+#define OF_A_DELAY "member_lagging frequent_leader_changes"
+
+/* What a finding explains, the deepest cause first. Among equally severe findings, these come first. */
+static const struct {
+    const char *cause, *consequences;
+} explanations[] = {
+    {"quorum_lost", "member_unreachable join_waiting no_leader packet_loss no-uploader log-stopped "
+                    "log-late backup_problem " OF_AN_ABSENCE " " OF_A_DELAY},
+    {"data_files_lost", "no_leader member_lagging " OF_AN_ABSENCE},
+    {"disk_full", OF_A_DELAY},
+    {"disk_stalled", "disk_slow no_leader " OF_A_DELAY},
+    {"alarm_nospace", "quota_nearly_full quota_usage_high"},
+    {"corrupt_pages_unrepaired", "corrupt_pages_found"},
+    {"client_locked_out", ""},
+    {"snapshot_slow", "member_unreachable packet_loss network_slow learner_catching_up "
+                      "member_lagging " OF_AN_ABSENCE},
+    {"join_waiting", OF_AN_ABSENCE},
+    {"member_unreachable", "packet_loss " OF_AN_ABSENCE},
+    {"learner_not_started", OF_AN_ABSENCE},
+    {"process_paused", "cpu_starved " OF_A_DELAY},
+    {"dns_slow", "peer_unreachable"},
+    {"packet_loss", "network_slow no_leader " OF_AN_ABSENCE " " OF_A_DELAY},
+    {"log_blocked", ""},
+    {"disk_slow", OF_A_DELAY},
+    {"network_slow", OF_A_DELAY},
+    {"peer_unreachable", "no_leader no-response " OF_A_DELAY},
+    {"joining", "learner"},
+};
+
+static bool is_named(const struct doctor_finding *f, const char *identifier)
 {
-    for (size_t i = 1; i < f->count; i++) {
-        struct doctor_finding finding = f->items[i];
-        size_t at = i;
-        for (; at > 0 && f->items[at - 1].check->severity < finding.check->severity; at--) {
-            f->items[at] = f->items[at - 1];
+    return strcmp(f->check->identifier, identifier) == 0;
+}
+
+static const char *root_of(const struct doctor_finding *f)
+{
+    return f->cause != NULL ? f->cause : f->check->identifier;
+}
+
+/* Returns the highest severity among a cause and its consequences, or with NULL, among all findings. */
+static enum doctor_severity severity_of(const struct doctor_findings *f, const char *root)
+{
+    enum doctor_severity highest = DOCTOR_NOTE;
+    for (const struct doctor_finding *x = f->items; x < f->items + f->count; x++) {
+        if (x->check->severity > highest && (root == NULL || strcmp(root_of(x), root) == 0)) {
+            highest = x->check->severity;
         }
-        f->items[at] = finding;
+    }
+    return highest;
+}
+
+static size_t rank_of(const struct doctor_findings *f, const struct doctor_finding *x)
+{
+    size_t row = 0;
+    while (row < ARRAY_LEN(explanations) && strcmp(explanations[row].cause, root_of(x)) != 0) {
+        row++;
+    }
+    return ((size_t)(DOCTOR_CRITICAL - severity_of(f, root_of(x))) * (ARRAY_LEN(explanations) + 1) +
+            row) *
+               2 +
+           (x->cause != NULL);
+}
+
+static void fold(struct doctor_findings *f)
+{
+    for (size_t row = 0; row < ARRAY_LEN(explanations); row++) {
+        struct strv names = {0};
+        bool is_found = false;
+        for (size_t i = 0; i < f->count; i++) {
+            is_found = is_found || (f->items[i].cause == NULL &&
+                                    is_named(&f->items[i], explanations[row].cause));
+        }
+        strv_split(&names, is_found ? explanations[row].consequences : "", ' ');
+        for (size_t i = 0; i < f->count; i++) {
+            if (f->items[i].cause == NULL && strv_contains(&names, f->items[i].check->identifier)) {
+                f->items[i].cause = explanations[row].cause;
+            }
+        }
+        strv_deinit(&names);
+    }
+    for (size_t i = 1; i < f->count; i++) { /* a stable sort */
+        for (struct doctor_finding *x = &f->items[i];
+             x > f->items && rank_of(f, x - 1) > rank_of(f, x); x--) {
+            const struct doctor_finding moved = x[0];
+            x[0] = x[-1];
+            x[-1] = moved;
+        }
     }
 }
 
@@ -99,7 +166,9 @@ static void run_checks(const struct doctor_state *s, const struct doctor_check *
         }
         for (size_t k = 0; k < s->count; k++) {
             const struct doctor_member *m = &s->members[k];
-            add(out, (struct doctor_finding){check, m, check->measure_member(s, m)});
+            if (!check->is_fallback || !m->judges_itself) {
+                add(out, (struct doctor_finding){check, m, check->measure_member(s, m)});
+            }
         }
     }
 }
@@ -118,45 +187,23 @@ void doctor_evaluate(const struct doctor_state *s, struct doctor_findings *out)
     for (size_t k = 0; k < s->count; k++) {
         add_conditions(out, s, &s->members[k]);
     }
-    sort(out);
+    fold(out);
 }
 
 int doctor_exit_status(const struct doctor_findings *f)
 {
-    return f->count == 0 ? 0 : (int)f->items[0].check->severity;
+    return (int)severity_of(f, NULL);
 }
 
 /* ---- message templates ---- */
-
-static void put_duration(struct buf *out, double s)
-{
-    static const struct {
-        double s;
-        const char *unit;
-    } units[] = {{86400, "days"}, {3600, "hours"}, {60, "minutes"}, {1, "s"}, {0, "ms"}};
-    size_t i = 0;
-    while (i + 1 < ARRAY_LEN(units) && fabs(s) < 2 * units[i].s) {
-        i++;
-    }
-    i = fabs(s) >= 1 && i + 1 == ARRAY_LEN(units) ? i - 1 : i; /* 1.5 s, not 1500 ms */
-    double value = i + 1 == ARRAY_LEN(units) ? s * 1000 : s / units[i].s;
-    buf_printf(out, "%.*f %s", i == 3 && fabs(value) < 10 ? 1 : 0, value, units[i].unit);
-}
 
 static void put_value(struct buf *out, const struct doctor_finding *f)
 {
     switch (f->check->unit) {
     case DOCTOR_COUNT: buf_printf(out, "%.0f", f->value); break;
     case DOCTOR_FRACTION: buf_printf(out, "%.0f %%", f->value * 100); break;
-    case DOCTOR_SECONDS: put_duration(out, f->value); break;
+    case DOCTOR_SECONDS: condition_duration_text(out, f->value); break;
     }
-}
-
-static void put_expiry(struct buf *out, double left_s)
-{
-    buf_append_cstr(out, left_s < 0 ? "expired " : "expires in ");
-    put_duration(out, fabs(left_s));
-    buf_append_cstr(out, left_s < 0 ? " ago" : "");
 }
 
 /* Returns true if too few voters respond, or if none of them has a leader. */
@@ -171,12 +218,27 @@ static bool lacks_quorum(const struct doctor_state *s)
     return voters > 0 && (responding <= voters / 2 || !has_leader);
 }
 
+static void put_replacement(struct buf *out, const struct doctor_state *s,
+                            const struct doctor_member *m)
+{
+    for (size_t i = 0; i < s->count && !m->is_etcd; i++) {
+        if (s->members[i].replaces_itself) {
+            buf_append_cstr(out,
+                            "start it with an empty data directory, so that it replaces itself");
+            return;
+        }
+    }
+    buf_printf(out, "run `cairnctl member replace %s`", m->name);
+}
+
 /* Replacing a member requires a quorum. */
 static void put_lost_disk_advice(struct buf *out, const struct doctor_state *s,
                                  const struct doctor_member *m)
 {
     if (!lacks_quorum(s)) {
-        buf_printf(out, "If its disk is lost, run `cairnctl member replace %s`.", m->name);
+        buf_append_cstr(out, "If its disk is lost, ");
+        put_replacement(out, s, m);
+        buf_append_byte(out, '.');
     } else {
         buf_append_cstr(out, "If a majority of the disks is permanently lost, see " DOCTOR_PAGE
                              "#quorum_lost.");
@@ -201,8 +263,8 @@ static void put_placeholder(struct buf *out, const struct doctor_state *s,
     const struct doctor_member *m = f->member != NULL ? f->member : &no_member;
     switch (letter) {
     case 'V': put_value(out, f); break;
-    case 'T': put_expiry(out, f->value); break;
-    case 'C': buf_append_cstr(out, m->certificate_name); break;
+    case 'T': condition_expiry_text(out, f->value); break;
+    case 'Z': put_replacement(out, s, m); break;
     case 'R': buf_append_cstr(out, m->failure); break;
     case 'A': buf_append_cstr(out, m->advice); break;
     case 'L': put_lost_disk_advice(out, s, m); break;
@@ -249,44 +311,18 @@ static void expand_template(struct buf *out, const struct doctor_state *s,
     buf_deinit(&expanded);
 }
 
-/* ---- remedies ---- */
-
-/* Steps that fail without a quorum. They are recognized by their text, because members of any version
- * supply remedies too. console/findings.js has the same list. */
-static const char *const quorum_steps[] = {
-    "cairnctl alarm",         "cairnctl backup wait",    "cairnctl compaction",
-    "cairnctl downgrade",     "cairnctl member add",     "cairnctl member promote",
-    "cairnctl member remove", "cairnctl member replace", "cairnctl pki rotate-ca",
-    "cairnctl quota --set",   "cairnctl upgrade",        "keys and compact",
-    "Compact the history",
-};
-
-/* A sentence that mentions the quorum already states its condition. */
-static bool needs_quorum(struct slice sentence)
-{
-    bool has_step = false;
-    for (size_t i = 0; i < ARRAY_LEN(quorum_steps); i++) {
-        has_step = has_step || slice_contains_cstr(sentence, quorum_steps[i]);
-    }
-    return has_step && !slice_contains_cstr(sentence, "quorum");
-}
-
-/* Writes the remedy to `out`, which must be empty. Without a quorum, it ends before the first
- * sentence that needs one. */
 static void expand_remedy(struct buf *out, const struct doctor_state *s,
                           const struct doctor_finding *f)
 {
-    expand_template(out, s, f, f->check->remedy);
-    for (size_t at = 0; at < out->len && lacks_quorum(s);) {
-        const uint8_t *stop = memmem(out->data + at, out->len - at, ". ", 2);
-        size_t end = stop == NULL ? out->len : (size_t)(stop + 2 - out->data);
-        if (needs_quorum(slice_make(out->data + at, end - at))) {
-            out->len = at;
-            buf_append_cstr(out, "Further steps need a quorum, and are shown when it is restored.");
-            return;
-        }
-        at = end;
+    const char *remedy = f->check->remedy;
+    for (size_t id = 0; remedy == NULL; id++) {
+        ensure(id < CONDITION_COUNT);
+        remedy = is_named(f, conditions[id].name) ? conditions[id].action : NULL;
     }
+    expand_template(out, s, f,
+                    f->check->needs_quorum && lacks_quorum(s)
+                        ? "The next step needs a quorum, and is shown when it is restored."
+                        : remedy);
 }
 
 /* ---- text output ---- */
@@ -347,6 +383,34 @@ static void put_remedy(struct buf *out, const struct doctor_check *check, struct
     buf_printf(out, "%*sSee " DOCTOR_PAGE "#%s\n", INDENT, "", check->identifier);
 }
 
+/* Prints the folded findings from `at` on. Those that say why a member is absent keep their message. */
+static void put_consequences(struct buf *out, const struct doctor_state *s,
+                             const struct doctor_findings *f, size_t at)
+{
+    struct strv names = {0};
+    struct buf text = BUF_INIT;
+    for (const struct doctor_finding *x = f->items + at;
+         x < f->items + f->count && x->cause != NULL; x++) {
+        if (x->member != NULL && !x->member->has_status) {
+            put_member_prefix(&text, x->member);
+            expand_template(&text, s, x, x->check->message);
+            buf_printf(out, "%*s", INDENT, "");
+            put_wrapped(out, buf_slice(&text));
+            buf_clear(&text);
+        } else if (!strv_contains(&names, x->check->identifier)) {
+            strv_add(&names, slice_cstr(x->check->identifier));
+        }
+    }
+    if (names.count > 0) {
+        buf_append_cstr(&text, "Consequences (details with -w json): ");
+        strv_join(&text, &names, ", ");
+        buf_printf(out, "%*s", INDENT, "");
+        put_wrapped(out, buf_slice(&text));
+    }
+    strv_deinit(&names);
+    buf_deinit(&text);
+}
+
 static void put_migration(struct buf *out, const struct doctor_state *s,
                           const struct doctor_findings *f)
 {
@@ -365,13 +429,17 @@ void doctor_print(const struct doctor_state *s, const struct doctor_findings *f,
     }
     for (size_t i = 0; i < f->count; i++) {
         const struct doctor_finding *finding = &f->items[i];
+        if (finding->cause != NULL) {
+            continue;
+        }
         struct buf text = BUF_INIT;
         put_member_prefix(&text, finding->member);
         expand_template(&text, s, finding, finding->check->message);
-        buf_printf(out, "%-*s", INDENT, severities[finding->check->severity]);
+        buf_printf(out, "%-*s", INDENT, severities[severity_of(f, root_of(finding))]);
         put_wrapped(out, buf_slice(&text));
         buf_clear(&text);
         expand_remedy(&text, s, finding);
+        put_consequences(out, s, f, i + 1);
         if (!shares_remedy_with_next(s, f, i, buf_slice(&text))) {
             put_remedy(out, finding->check, buf_slice(&text));
         }
@@ -410,6 +478,9 @@ static void put_finding(struct buf *out, const struct doctor_state *s,
     expand_remedy(&text, s, f);
     put_field(out, "mend", buf_slice(&text));
     put_field(out, "identifier", slice_cstr(f->check->identifier));
+    if (f->cause != NULL) {
+        put_field(out, "caused_by", slice_cstr(f->cause));
+    }
     buf_clear(&text);
     buf_printf(&text, DOCTOR_PAGE "#%s", f->check->identifier);
     put_field(out, "doc", buf_slice(&text));
@@ -433,7 +504,7 @@ void doctor_print_json(const struct doctor_state *s, const struct doctor_finding
                        struct buf *out)
 {
     buf_printf(out, "{\"members\":%zu,\"severity\":\"%s\",\"findings\":[", s->count,
-               f->count == 0 ? "none" : severities[f->items[0].check->severity]);
+               f->count == 0 ? "none" : severities[severity_of(f, NULL)]);
     for (size_t i = 0; i < f->count; i++) {
         buf_append_cstr(out, i > 0 ? "," : "");
         put_finding(out, s, &f->items[i]);

@@ -6,9 +6,8 @@
  * the table in doctor_checks.c, with a measurement, a threshold, a message and a remedy. An unknown
  * fact is NAN and produces no finding. Among rows with the same name, only the first match counts
  * for a member, so the more severe row comes first. The conditions that members report about
- * themselves are added unless a finding of at least the same severity covers them.
- *
- * Without a quorum, a remedy is printed only up to the first step that needs one.
+ * themselves are added unless a check has found the same problem. A finding that another one explains is
+ * folded into it. Without a quorum, a remedy that needs one is withheld.
  *
  * If the cluster has an etcd member, the checks in doctor_migration.c run too, and the report ends
  * with a verdict on the migration to Cairn.
@@ -28,7 +27,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "base/buf.h"
+#include "health/conditions.h"
 
 #define DOCTOR_PAGE "docs/troubleshooting/doctor.md"
 
@@ -76,26 +75,20 @@ struct doctor_member {
     double db_bytes;
     double in_use_bytes;
     double quota_bytes;
-    double quota_used_bytes;   /* Cairn only, which does not count the whole file */
-    double clock_offset_s;     /* positive if its clock is ahead of the local one */
-    double fsync_p99_s;        /* WAL fsync latency */
-    double round_trip_p99_s;   /* to the slowest peer */
-    double stalled_s;          /* time for which no write has become durable */
-    double corrupt_extents;    /* found since its start */
-    double unrepaired_extents; /* of those, not yet repaired */
-    double fd_usage;           /* open file descriptors as a fraction of the limit */
+    double clock_offset_s;   /* positive if its clock is ahead of the local one */
+    double fsync_p99_s;      /* WAL fsync latency */
+    double round_trip_p99_s; /* to the slowest peer */
+    double fd_usage;         /* open file descriptors as a fraction of the limit */
     double elections_per_hour;
-    /* Its certificate or CA that needs renewal most urgently. */
-    const char *certificate_name;  /* such as "server certificate" */
-    double certificate_left_s;     /* until it expires */
-    double certificate_lifetime_s; /* its whole validity period; INFINITY if unknown */
-    bool has_metrics;              /* its /metrics was readable */
+    double certificate_left_s; /* until its server certificate expires */
+    bool has_metrics;          /* its /metrics was readable */
     /* The conditions that the member reports as active (health/conditions.def), each as a check. */
     const struct doctor_check *conditions;
     size_t condition_count;
-    struct slice ca_digests;    /* identifies the CAs of its --pki-dir; empty if unknown */
-    bool has_unread_conditions; /* it implements cairnpb.Health, but the call failed */
-    bool is_etcd;               /* known to run etcd; the remaining fields are only set for etcd */
+    struct slice ca_digests;             /* identifies the CAs of its --pki-dir; empty if unknown */
+    bool judges_itself, replaces_itself; /* see api/conditions.proto */
+    bool has_unread_conditions;          /* it implements cairnpb.Health, but the call failed */
+    bool is_etcd; /* known to run etcd; the remaining fields are only set for etcd */
     bool serves_v2;
     bool has_v2_keys;
     /* The flags on its command line that Cairn rejects: "" for none, NULL if unknown. */
@@ -123,11 +116,12 @@ struct doctor_finding {
     const struct doctor_check *check;
     const struct doctor_member *member; /* NULL for the whole cluster */
     double value;
+    const char *cause; /* the identifier of the finding that explains it, or NULL */
 };
 
 struct doctor_findings {
     size_t count;
-    struct doctor_finding items[DOCTOR_FINDINGS_MAX]; /* by severity, then in table order */
+    struct doctor_finding items[DOCTOR_FINDINGS_MAX]; /* each cause precedes its consequences */
 };
 
 /* Runs all checks on `s`. The findings point into `s` and into the table. */
@@ -140,14 +134,6 @@ void doctor_print(const struct doctor_state *s, const struct doctor_findings *f,
 /* Appends the findings as one line of JSON. */
 void doctor_print_json(const struct doctor_state *s, const struct doctor_findings *f,
                        struct buf *out);
-
-/* ---- certificates (doctor_certificates.c) ---- */
-
-/* Sets m->certificate_* from `metrics`, the body of a member's /metrics at Unix time `now_s`. Leaves
- * them unchanged if it has no certificate metrics, as with etcd. */
-void doctor_certificates_read(struct slice metrics, double now_s, struct doctor_member *m);
-/* Returns the remaining seconds below which a certificate with this lifetime causes a warning. */
-double doctor_certificate_warning_s(double lifetime_s);
 
 /* ---- the table of checks ---- */
 
@@ -164,16 +150,16 @@ struct doctor_check {
     bool is_below; /* a value below `limit` is a finding instead */
     enum doctor_unit unit;
     /* Templates. $V is the value, $R why the member did not respond, $A the advice for that, $L the
-     * advice for a lost disk, $N the member's name (its ID if it has none), $I its ID, $E its
+     * advice for a lost disk, $Z how to replace the member, $N the member's name (its ID if it has none), $I its ID, $E its
      * endpoint, $P its peer URL, $W its version, $X the newest version, and $D the downgrade target.
      * $T is the value as an expiry: "expires in 5 days" or "expired 13 s ago". $F is the member's
-     * rejected flags, $C the name of its certificate, $U the etcd patch release that it should
+     * rejected flags, $U the etcd patch release that it should
      * reach, $Q the flag that sets the largest quota in the cluster, and $M the difference between the member lists. */
     const char *message;
-    const char *remedy;
-    bool is_verbatim; /* the two texts are not templates */
-    /* A finding of this check suppresses conditions whose names have this prefix. May be NULL. */
-    const char *covers;
+    const char *remedy;   /* NULL: that of the condition with this identifier */
+    bool is_verbatim;     /* the two texts are not templates */
+    bool is_fallback;     /* only for a member that does not judge itself */
+    bool needs_quorum;    /* for `remedy` */
     bool is_cluster_wide; /* a condition that is printed once for all members */
     /* The effect on a migration. A critical check that does not set it blocks the migration. */
     enum doctor_migration migration;

@@ -7,7 +7,7 @@
 
 #include "ctl/doctor.h"
 
-enum { DAY_S = 86400, DEFRAG_MIN_BYTES = 100 << 20 };
+enum { DEFRAG_MIN_BYTES = 100 << 20 };
 
 double doctor_newest_minor(const struct doctor_state *s)
 {
@@ -43,114 +43,11 @@ static bool is_absent(const struct doctor_member *m, enum doctor_absence reason)
     return !m->has_status && m->absence == reason;
 }
 
-static double is_unreachable(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return as_value(m->id != 0 && m->is_started && is_absent(m, DOCTOR_UNREACHABLE));
-}
-
-static double is_unknown_endpoint(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return as_value(m->id == 0 && is_absent(m, DOCTOR_UNREACHABLE));
-}
-
-static double is_restoring(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return as_value(is_absent(m, DOCTOR_RESTORING));
-}
-
 static bool has_responding_member(const struct doctor_state *s)
 {
     size_t responding;
     (void)doctor_voters(s, &responding);
     return responding > 0;
-}
-
-static double is_joining(const struct doctor_state *s, const struct doctor_member *m)
-{
-    return as_value(is_absent(m, DOCTOR_JOINING) && has_responding_member(s));
-}
-
-static double is_without_cluster(const struct doctor_state *s, const struct doctor_member *m)
-{
-    return as_value(is_absent(m, DOCTOR_JOINING) && !has_responding_member(s));
-}
-
-static double is_in_other_cluster(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return as_value(is_absent(m, DOCTOR_OTHER_CLUSTER));
-}
-
-static double is_unstarted(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return as_value(m->id != 0 && !m->is_started);
-}
-
-static double is_unstarted_learner(const struct doctor_state *s, const struct doctor_member *m)
-{
-    return m->is_learner ? is_unstarted(s, m) : 0;
-}
-
-static double is_leaderless(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    for (size_t i = 0; i < m->condition_count; i++) {
-        if (strcmp(m->conditions[i].name, "data_files_lost") == 0) {
-            return 0; /* it has left the cluster on purpose; the network is not the cause */
-        }
-    }
-    return as_value(m->has_status && m->leader == 0);
-}
-
-static double has_no_space(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return as_value((m->alarms & DOCTOR_NOSPACE) != 0);
-}
-
-static double is_corrupt(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return as_value((m->alarms & DOCTOR_CORRUPT) != 0);
-}
-
-static double is_learner(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return as_value(m->is_learner && m->has_status);
-}
-
-static double version_gap(const struct doctor_state *s, const struct doctor_member *m)
-{
-    return doctor_newest_minor(s) - m->minor;
-}
-
-static double lag(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return m->lag;
-}
-
-static double learner_lag(const struct doctor_state *s, const struct doctor_member *m)
-{
-    return m->is_learner ? lag(s, m) : NAN;
-}
-
-static double quota_usage(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    double bytes = isnan(m->quota_used_bytes) ? m->db_bytes : m->quota_used_bytes;
-    return m->quota_bytes > 0 ? bytes / m->quota_bytes : NAN;
-}
-
-static double unused_fraction(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return m->db_bytes > (double)DEFRAG_MIN_BYTES ? 1 - m->in_use_bytes / m->db_bytes : NAN;
 }
 
 static size_t count_clocks_up_to(const struct doctor_state *s, double offset_s)
@@ -177,75 +74,6 @@ static double median_clock_offset(const struct doctor_state *s)
     return known <= 2 || (count_clocks_up_to(s, 0) > (known - 1) / 2 && 0 < median) ? 0 : median;
 }
 
-static double clock_error(const struct doctor_state *s, const struct doctor_member *m)
-{
-    return fabs(m->clock_offset_s - median_clock_offset(s));
-}
-
-static double certificate_left_if_expiring_s(const struct doctor_state *s,
-                                             const struct doctor_member *m)
-{
-    (void)s;
-    double limit_s = doctor_certificate_warning_s(m->certificate_lifetime_s);
-    return m->certificate_left_s < limit_s ? m->certificate_left_s : NAN;
-}
-
-static double certificate_left_if_critical_s(const struct doctor_state *s,
-                                             const struct doctor_member *m)
-{
-    (void)s;
-    double limit_s = doctor_certificate_warning_s(m->certificate_lifetime_s) / 3;
-    return m->certificate_left_s < limit_s ? m->certificate_left_s : NAN;
-}
-
-static double stalled_s(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return m->stalled_s;
-}
-
-static double corrupt_extents(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return m->corrupt_extents;
-}
-
-static double unrepaired_extents(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return m->unrepaired_extents;
-}
-
-static double fsync_p99_s(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return m->fsync_p99_s;
-}
-
-static double round_trip_p99_s(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return m->round_trip_p99_s;
-}
-
-static double fd_usage(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return m->fd_usage;
-}
-
-static double lacks_metrics(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return as_value(m->has_status && !m->has_metrics);
-}
-
-static double has_unread_conditions(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return as_value(m->has_unread_conditions);
-}
-
 /* A member is reported unless a majority of the members with known CAs has the same ones. */
 static double has_other_cas(const struct doctor_state *s, const struct doctor_member *m)
 {
@@ -256,6 +84,41 @@ static double has_other_cas(const struct doctor_state *s, const struct doctor_me
     }
     return as_value(m->ca_digests.len > 0 && 2 * same <= known);
 }
+
+#define MEASURE(name, value)                                                                       \
+    static double name(const struct doctor_state *s, const struct doctor_member *m)                \
+    {                                                                                              \
+        (void)s;                                                                                   \
+        return (value);                                                                            \
+    }
+
+MEASURE(is_unreachable, m->id != 0 && m->is_started && is_absent(m, DOCTOR_UNREACHABLE))
+MEASURE(is_unknown_endpoint, m->id == 0 && is_absent(m, DOCTOR_UNREACHABLE))
+MEASURE(is_restoring, is_absent(m, DOCTOR_RESTORING))
+MEASURE(is_joining, is_absent(m, DOCTOR_JOINING) && has_responding_member(s))
+MEASURE(is_without_cluster, is_absent(m, DOCTOR_JOINING) && !has_responding_member(s))
+MEASURE(is_in_other_cluster, is_absent(m, DOCTOR_OTHER_CLUSTER))
+MEASURE(is_unstarted, m->id != 0 && !m->is_started)
+MEASURE(is_unstarted_learner, m->is_learner ? is_unstarted(s, m) : 0)
+MEASURE(has_no_space, (m->alarms & DOCTOR_NOSPACE) != 0)
+MEASURE(is_corrupt, (m->alarms & DOCTOR_CORRUPT) != 0)
+MEASURE(is_learner, m->is_learner && m->has_status)
+MEASURE(version_gap, doctor_newest_minor(s) - m->minor)
+MEASURE(lag, m->lag)
+MEASURE(learner_lag, m->is_learner ? lag(s, m) : NAN)
+MEASURE(unused_fraction,
+        m->db_bytes > (double)DEFRAG_MIN_BYTES ? 1 - m->in_use_bytes / m->db_bytes : NAN)
+MEASURE(clock_error, fabs(m->clock_offset_s - median_clock_offset(s)))
+MEASURE(fsync_p99_s, m->fsync_p99_s)
+MEASURE(round_trip_p99_s, m->round_trip_p99_s)
+MEASURE(fd_usage, m->fd_usage)
+MEASURE(lacks_metrics, m->has_status && !m->has_metrics)
+MEASURE(has_unread_conditions, m->has_unread_conditions)
+MEASURE(is_leaderless, m->has_status && m->leader == 0)
+MEASURE(certificate_left_s, m->certificate_left_s)
+/* Only etcd counts the whole file. */
+MEASURE(quota_usage,
+        m->quota_bytes > 0 ? (m->is_etcd ? m->db_bytes : m->in_use_bytes) / m->quota_bytes : NAN)
 
 /* ---- per cluster ---- */
 
@@ -294,7 +157,7 @@ static double elections(const struct doctor_state *s)
 {
     double most = NAN;
     for (size_t i = 0; i < s->count; i++) {
-        most = fmax(most, s->members[i].elections_per_hour);
+        most = s->members[i].judges_itself ? most : fmax(most, s->members[i].elections_per_hour);
     }
     return most;
 }
@@ -335,9 +198,6 @@ static double are_passwords_unencrypted(const struct doctor_state *s)
 #define FREE_SPACE                                                                                 \
     "Delete unneeded keys and run `cairnctl compaction REVISION` (`cairnctl get x -w fields` "     \
     "shows the current revision), or raise the quota with `cairnctl quota --set SIZE`."
-#define RENEW_CERTIFICATE                                                                          \
-    "Connections that depend on it fail after that. Renew it on the member, as "                   \
-    "docs/how-to/certificates.md describes."
 #define SET_CLOCK                                                                                  \
     "Certificate checks and log timestamps depend on it. Run `timedatectl set-ntp true` on that "  \
     "machine, and check that it reaches a time server."
@@ -375,74 +235,52 @@ const struct doctor_check doctor_checks[] = {
     {"endpoint", DOCTOR_CRITICAL, "endpoint_unreachable", .measure_member = is_unknown_endpoint,
      .migration = DOCTOR_MIGRATION_UNVERIFIED, .message = "$R", .remedy = "$A"},
     {"member", DOCTOR_WARNING, "member_unreachable", .measure_member = is_unreachable,
-     .migration = DOCTOR_MIGRATION_BLOCKED, .covers = "peer_unreachable",
-     .message = "is unreachable: $R", .remedy = "$A $L"},
+     .migration = DOCTOR_MIGRATION_BLOCKED, .message = "is unreachable: $R", .remedy = "$A $L"},
     {"member-list", DOCTOR_WARNING, "member_list_unavailable",
      .measure_cluster = is_member_list_missing, .migration = DOCTOR_MIGRATION_UNVERIFIED,
      .message = "no endpoint returned the member list, so only the given endpoints were checked",
      .remedy = "Add a voting member to --endpoints. If authentication is enabled, add --user."},
     {"unstarted", DOCTOR_WARNING, "learner_not_started", .measure_member = is_unstarted_learner,
-     .message = "a new or replacement member at $P has not joined yet",
-     .remedy =
-         "Start it with the settings that `cairnctl member replace` or `member add` printed. If it "
-         "is running, wait until it has copied the data. Then run `cairnctl member promote $I`."},
+     .needs_quorum = true, .message = "a new or replacement member at $P has not joined yet",
+     .remedy = "Start it, and wait until it has copied the data. With --join, nothing else is "
+               "needed. Otherwise use the settings that `member add` or `member replace` printed, "
+               "and then run `cairnctl member promote $I`."},
     {"unstarted", DOCTOR_WARNING, "member_not_started", .measure_member = is_unstarted,
      .migration = DOCTOR_MIGRATION_BLOCKED,
      .message = "the voting member at $P has not joined yet, but already counts toward the quorum",
      .remedy = "Start it with the settings that `member add` printed. If the cluster has "
                "a quorum without it, you can run `cairnctl member remove $I` instead."},
-    {"leader", DOCTOR_CRITICAL, "no_leader", .measure_member = is_leaderless, .covers = "no_leader",
-     .message = "has no leader, so its writes and linearizable reads fail",
-     .remedy = "Its log names the members that it cannot reach. Check those members and their peer "
-               "ports."},
+    {"leader", DOCTOR_CRITICAL, "no_leader", .measure_member = is_leaderless, .is_fallback = true,
+     .message = "has no leader, so its writes and linearizable reads fail"},
     {"corrupt", DOCTOR_CRITICAL, "alarm_corrupt", .measure_member = is_corrupt,
-     .covers = "alarm_corrupt",
+     .needs_quorum = true,
      .message = "its data differs from the other members' (CORRUPT alarm), so the cluster rejects "
                 "requests",
-     .remedy = "Run `cairnctl member replace $N`, then `cairnctl alarm disarm`."},
+     .remedy = "Stop it and $Z. Then run `cairnctl alarm disarm`."},
     {"nospace", DOCTOR_CRITICAL, "alarm_nospace", .measure_member = has_no_space,
-     .covers = "alarm_nospace",
+     .needs_quorum = true,
      .message = "has reached its quota (NOSPACE alarm), so the cluster rejects writes",
      .remedy =
          FREE_SPACE " The alarm then clears automatically. For an etcd member or a quota below 64 "
                     "MiB, also run `cairnctl defrag --cluster` and `cairnctl alarm disarm`."},
-    {"quota", DOCTOR_CRITICAL, "quota_nearly_full", .measure_member = quota_usage,
-     .covers = "quota_nearly_full", .limit = 0.95, .unit = DOCTOR_FRACTION,
+    {"quota", DOCTOR_CRITICAL, "quota_nearly_full", .measure_member = quota_usage, .limit = 0.95,
+     .unit = DOCTOR_FRACTION, .is_fallback = true, .needs_quorum = true,
      .message = "uses $V of its quota; new keys are rejected, or soon will be",
      .remedy = FREE_SPACE},
-    {"quota", DOCTOR_WARNING, "quota_usage_high", .measure_member = quota_usage, .limit = 0.80,
-     .unit = DOCTOR_FRACTION,
+    {"quota", DOCTOR_WARNING, "quota_usage_high", .measure_member = quota_usage,
+     .limit = (double)HEALTH_QUOTA_PERCENT / 100, .unit = DOCTOR_FRACTION, .is_fallback = true,
+     .needs_quorum = true,
      .message = "uses $V of its quota; new keys are rejected when it is nearly full",
      .remedy = FREE_SPACE},
     {"space", DOCTOR_NOTE, "database_fragmented", .measure_member = unused_fraction, .limit = 0.50,
      .unit = DOCTOR_FRACTION, .message = "$V of its database file is unused",
      .remedy = "To release the disk space now, run `cairnctl --endpoints=$E defrag`."},
-    {"stall", DOCTOR_CRITICAL, "disk_stalled", .measure_member = stalled_s,
-     .covers = "disk_stalled", .limit = 1, .unit = DOCTOR_SECONDS,
-     .message = "its disk has completed no write for $V, so it cannot acknowledge writes",
-     .remedy =
-         "Check the disk (`dmesg`), or move the member. It resumes when the disk responds again."},
-    {"damage", DOCTOR_CRITICAL, "corrupt_pages_unrepaired", .measure_member = unrepaired_extents,
-     .covers = "corrupt_pages", .unit = DOCTOR_COUNT,
-     .message = "has $V corrupt database page(s) that are not repaired; reads that need them fail",
-     .remedy = "If this lasts for a minute, restart the member, so that it fetches another "
-               "member's database. If that fails, run `cairnctl member replace $N`. Restore a "
-               "single-member cluster from a backup."},
-    {"damage", DOCTOR_WARNING, "corrupt_pages_found", .measure_member = corrupt_extents,
-     .covers = "corrupt_pages", .unit = DOCTOR_COUNT,
-     .message = "its disk returned $V corrupt database page(s), which were repaired",
-     .remedy =
-         "Replace the disk before it corrupts more data. To clear this warning, delete "
-         "`member/cairn/db.damaged` in the data directory if it exists, and restart the member."},
-    {"disk", DOCTOR_WARNING, "disk_slow", .measure_member = fsync_p99_s, .limit = 0.1,
-     .unit = DOCTOR_SECONDS, .message = "its p99 WAL fsync latency is $V, which slows down writes",
-     .remedy =
-         "Move the data directory to a faster disk, or to one that no other program writes to."},
-    {"network", DOCTOR_WARNING, "network_slow", .measure_member = round_trip_p99_s, .limit = 0.15,
-     .unit = DOCTOR_SECONDS,
-     .message = "its p99 round-trip time to another member is $V, which slows down writes",
-     .remedy = "Check the network between the members. If they are far apart, raise "
-               "--heartbeat-interval and --election-timeout on all members."},
+    {"disk", DOCTOR_WARNING, "disk_slow", .measure_member = fsync_p99_s,
+     .limit = (double)HEALTH_FSYNC_MS / 1000, .unit = DOCTOR_SECONDS, .is_fallback = true,
+     .message = "its p99 WAL fsync latency is $V, which slows down writes"},
+    {"network", DOCTOR_WARNING, "network_slow", .measure_member = round_trip_p99_s,
+     .limit = (double)HEALTH_ROUND_TRIP_MS / 1000, .unit = DOCTOR_SECONDS, .is_fallback = true,
+     .message = "its p99 round-trip time to another member is $V, which slows down writes"},
     {"lag", DOCTOR_WARNING, "learner_catching_up", .measure_member = learner_lag, .limit = 1000,
      .unit = DOCTOR_COUNT,
      .message = "is a learner that is still $V Raft entries behind, so it cannot vote yet",
@@ -452,30 +290,28 @@ const struct doctor_check doctor_checks[] = {
      .message = "is $V Raft entries behind, so its reads are slow or stale",
      .remedy =
          "Check its disk, its CPU and its connection to the leader. If it never catches up and "
-         "the other members have a quorum without it, stop it and run `cairnctl member replace "
-         "$N`."},
+         "the other members have a quorum without it, stop it and $Z."},
     {"clock", DOCTOR_WARNING, "clock_skew", .measure_member = clock_error, .limit = 2,
      .unit = DOCTOR_SECONDS, .message = "its clock is off by $V", .remedy = SET_CLOCK},
-    {"certificate", DOCTOR_CRITICAL, "certificate_expiring",
-     .measure_member = certificate_left_if_critical_s, .limit = INFINITY, .is_below = true,
-     .unit = DOCTOR_SECONDS, .message = "its $C $T", .remedy = RENEW_CERTIFICATE},
-    {"certificate", DOCTOR_WARNING, "certificate_expiring",
-     .measure_member = certificate_left_if_expiring_s, .limit = INFINITY, .is_below = true,
-     .unit = DOCTOR_SECONDS, .message = "its $C $T", .remedy = RENEW_CERTIFICATE},
+    {"certificate", DOCTOR_CRITICAL, "certificate_renewal_urgent",
+     .measure_member = certificate_left_s, .limit = (double)HEALTH_CERTIFICATE_S / 3,
+     .is_below = true, .unit = DOCTOR_SECONDS, .is_fallback = true,
+     .message = "its server certificate $T"},
+    {"certificate", DOCTOR_WARNING, "certificate_expiring", .measure_member = certificate_left_s,
+     .limit = HEALTH_CERTIFICATE_S, .is_below = true, .unit = DOCTOR_SECONDS, .is_fallback = true,
+     .message = "its server certificate $T"},
     {"ca", DOCTOR_WARNING, "ca_mismatch", .measure_member = has_other_cas,
      .message = "trusts or signs with other CAs than other members, and may accept retired "
                 "certificates",
      .remedy = "Copy the current pki/member directory to the --pki-dir of every member."},
     {"descriptors", DOCTOR_WARNING, "file_descriptors_high", .measure_member = fd_usage,
-     .limit = 0.8, .unit = DOCTOR_FRACTION,
-     .message = "uses $V of its file descriptor limit and may soon reject connections",
-     .remedy = "Raise LimitNOFILE in the systemd unit, or find the client that opens too many "
-               "connections."},
+     .limit = 0.8, .unit = DOCTOR_FRACTION, .is_fallback = true,
+     .message = "uses $V of its file descriptor limit and may soon reject connections"},
     {"version", DOCTOR_WARNING, "version_mismatch", .measure_member = version_gap,
      .message = "supports only etcd version $W, while other members support $X",
      .remedy = "Upgrade or migrate this member. Until then, the cluster version cannot rise."},
-    {"learner", DOCTOR_NOTE, "learner", .measure_member = is_learner, .covers = "learner",
-     .message = "is a learner and does not vote",
+    {"learner", DOCTOR_NOTE, "learner", .measure_member = is_learner, .is_fallback = true,
+     .needs_quorum = true, .message = "is a learner and does not vote",
      .remedy = "To finish adding or replacing it, run `cairnctl member promote $N`."},
     {"conditions", DOCTOR_WARNING, "conditions_unavailable",
      .measure_member = has_unread_conditions,
@@ -483,34 +319,36 @@ const struct doctor_check doctor_checks[] = {
      .remedy = "If authentication is enabled, add --user. Otherwise run `cairnctl doctor` again, "
                "and read the member's log."},
     {"metrics", DOCTOR_NOTE, "metrics_unavailable", .measure_member = lacks_metrics,
+     .is_fallback = true,
      .message = "its /metrics is not readable, so disk latency, network latency and leader changes "
                 "were not checked",
      .remedy = "Run `cairnctl doctor` from a machine that can read /metrics at $E."},
     {"elections", DOCTOR_WARNING, "frequent_leader_changes", .measure_cluster = elections,
-     .limit = 3, .unit = DOCTOR_COUNT,
-     .message = "the leader changes $V times per hour, and each change pauses writes",
-     .remedy = "Check the members' disk latency, network and CPU."},
+     .limit = HEALTH_LEADER_CHANGES, .unit = DOCTOR_COUNT,
+     .message = "the leader changes $V times per hour, and each change pauses writes"},
     {"passwords", DOCTOR_WARNING, "passwords_without_tls",
      .measure_cluster = are_passwords_unencrypted,
      .message = "authentication is enabled without TLS, so passwords cross the network unencrypted",
      .remedy = "Set --cert-file and --key-file on every member, and use https:// client URLs."},
     {"certificate", DOCTOR_WARNING, "client_certificate_expiring",
-     .measure_cluster = own_certificate_left_s, .limit = 21 * DAY_S, .is_below = true,
+     .measure_cluster = own_certificate_left_s, .limit = HEALTH_CERTIFICATE_S, .is_below = true,
      .unit = DOCTOR_SECONDS, .message = "your client certificate (--cert) $T",
      .remedy = "Members reject it after that. Issue a new client certificate."},
     {"clock", DOCTOR_WARNING, "clock_skew", .measure_cluster = own_clock_error, .limit = 2,
      .unit = DOCTOR_SECONDS, .message = "the clock of the machine that runs cairnctl is off by $V",
      .remedy = SET_CLOCK},
     {"downgrade", DOCTOR_NOTE, "downgrade_in_progress", .measure_cluster = is_downgrading,
-     .migration = DOCTOR_MIGRATION_BLOCKED, .message = "a downgrade to $D is in progress",
+     .migration = DOCTOR_MIGRATION_BLOCKED, .needs_quorum = true,
+     .message = "a downgrade to $D is in progress",
      .remedy = "Restart the members one at a time (etcd members with the older binary), or run "
                "`cairnctl downgrade cancel`."},
     {"level", DOCTOR_NOTE, "upgrade_not_finished", .measure_cluster = pending_upgrades,
+     .needs_quorum = true,
      .message = "all members support a higher compatibility version than the cluster uses",
      .remedy = "When you no longer need to return to the older etcd version, run `cairnctl upgrade "
                "finish`."},
     {"voters", DOCTOR_NOTE, "even_voter_count", .measure_cluster = even_voter_count,
-     .unit = DOCTOR_COUNT,
+     .unit = DOCTOR_COUNT, .needs_quorum = true,
      .message =
          "the cluster has $V voting members, which tolerate no more failures than one member fewer",
      .remedy = "Add a member with `cairnctl member add --learner` and promote it, so that the "

@@ -12,15 +12,13 @@
 #include "ctl/member_query.h"
 #include "ctl/peer_port.h"
 #include "metrics/parse.h"
-#include "ctl/peer_port.h"
-#include "ctl/pki_cmd.h"
 #include "wire/conditions.pb-c.h"
 
 enum {
     PROBE_TIMEOUT_MS = 2000,
     FSYNC_SAMPLES_MIN = 100, /* fewer samples give no meaningful p99 */
     ROUND_TRIP_SAMPLES_MIN = 20,
-    OUTLIERS = 4, /* slow samples that cause no finding; also in console/findings.js */
+    OUTLIERS = 4, /* slow samples that cause no finding */
 };
 
 #define STATUS "/etcdserverpb.Maintenance/Status"
@@ -61,12 +59,9 @@ static struct net_response http_get(struct ctl *c, struct doctor_probe *s, const
 {
     for (size_t i = 0; i < client_endpoint_count(s->client); i++) {
         struct client_endpoint_state e = client_endpoint_at(s->client, i);
-        bool is_unix = strncmp(e.addr, "unix:", 5) == 0;
         if (e.is_up) {
             s->is_tls = e.cert_expiry_s != 0;
-            const char *url = ctl_pki_path(c, "%s%s://%s", is_unix ? "unix" : "http",
-                                           s->is_tls ? "s" : "", is_unix ? e.addr + 5 : e.addr);
-            return ctl_http_get(c, url, path, PROBE_TIMEOUT_MS);
+            return ctl_http_get(c, ctl_http_url(c, e.addr, s->is_tls), path, PROBE_TIMEOUT_MS);
         }
     }
     return (struct net_response){.err = ERR_CLOSED};
@@ -107,14 +102,10 @@ static bool was_denied(const struct ctl *c)
     return err == ERR_RPC_USER_EMPTY || err == ERR_RPC_PERMISSION_DENIED;
 }
 
-static bool is_from_cairn(struct slice metrics)
-{
-    return !isnan(metrics_parse_max(metrics, "cairn_loop_stalls_total"));
-}
-
 static bool is_from_etcd(struct slice metrics)
 {
-    return !isnan(metrics_parse_max(metrics, "etcd_server_version")) && !is_from_cairn(metrics);
+    return !isnan(metrics_parse_max(metrics, "etcd_server_version")) &&
+           isnan(metrics_parse_max(metrics, "cairn_loop_stalls_total"));
 }
 
 static struct doctor_probe *probe_endpoint(struct doctor_collector *col, const struct slice *urls,
@@ -136,7 +127,7 @@ static struct doctor_probe *probe_endpoint(struct doctor_collector *col, const s
         detect_restore(c, s);
     }
     /* The hint for a timeout is to run `doctor`, which is no help here. */
-    s->advice = strstr(buf_cstr(&c->advice), "cairnctl doctor") == NULL
+    s->advice = s->client == NULL || !client_endpoint_at(s->client, 0).is_up || was_denied(c)
                     ? arena_copy_text(c, &c->advice)
                     : "Read its log, and check the CPU and the disk of its machine.";
     if (s->client == NULL && c->user != NULL && c->fail.rc == CLI_RC_BAD_CONNECTION &&
@@ -214,19 +205,12 @@ static void metrics_facts(struct slice metrics, double now_s, struct doctor_memb
     m->round_trip_p99_s =
         metrics_parse_quantile(metrics, "etcd_network_peer_round_trip_time_seconds", 0.99,
                                ROUND_TRIP_SAMPLES_MIN, OUTLIERS);
-    m->stalled_s = metrics_parse_max(metrics, "cairn_disk_stalled_seconds");
-    m->corrupt_extents = metrics_parse_max(metrics, "cairn_db_corrupt_pages_total");
-    m->unrepaired_extents = metrics_parse_max(metrics, "cairn_db_unrepaired_pages");
     m->fd_usage = metrics_parse_max(metrics, "process_open_fds") /
                   metrics_parse_max(metrics, "process_max_fds");
     /* Count at least one hour, so that the first elections after a start are no finding. */
     m->elections_per_hour = changes / fmax((now_s - started_s) / 3600, 1);
     if (m->quota_bytes == 0) { /* Status has no quota before etcd 3.6 */
         m->quota_bytes = metrics_parse_max(metrics, "etcd_server_quota_backend_bytes");
-    }
-    /* A Cairn member exports its usage only from 80 % of the quota on. */
-    if (is_from_cairn(metrics)) {
-        m->quota_used_bytes = fmax(metrics_parse_max(metrics, "cairn_db_used_bytes"), 0);
     }
 }
 
@@ -246,6 +230,7 @@ static struct doctor_check check_of(struct ctl *c, const Cairnpb__Condition *m)
         .remedy = m->action,
         .is_verbatim = true,
         .is_cluster_wide = m->is_cluster_wide,
+        .needs_quorum = m->needs_quorum,
     };
     buf_deinit(&what);
     return check;
@@ -264,6 +249,8 @@ static int conditions_decode(struct ctl *c, struct slice msg, struct doctor_memb
         all[m->condition_count++] = check_of(c, r.conditions[i]);
     }
     m->conditions = all;
+    m->judges_itself = r.judges_itself;
+    m->replaces_itself = r.replaces_itself;
     m->ca_digests = wire_pb_slice(r.ca_digests);
     return 0;
 }
@@ -331,7 +318,6 @@ static void status_facts(struct doctor_probe *s, double now_s, struct doctor_mem
     }
     double offset_s = isnan(s->clock_offset_s) ? 0 : s->clock_offset_s;
     metrics_facts(s->metrics, now_s + offset_s, m);
-    doctor_certificates_read(s->metrics, s->metrics_at_s + offset_s, m);
 }
 
 static void member_init(struct doctor_member *m, struct doctor_probe *s)
@@ -349,16 +335,10 @@ static void member_init(struct doctor_member *m, struct doctor_probe *s)
                                 .db_bytes = NAN,
                                 .in_use_bytes = NAN,
                                 .quota_bytes = NAN,
-                                .quota_used_bytes = NAN,
                                 .clock_offset_s = NAN,
-                                .certificate_name = "server certificate",
                                 .certificate_left_s = NAN,
-                                .certificate_lifetime_s = INFINITY,
                                 .fsync_p99_s = NAN,
                                 .round_trip_p99_s = NAN,
-                                .stalled_s = NAN,
-                                .corrupt_extents = NAN,
-                                .unrepaired_extents = NAN,
                                 .fd_usage = NAN,
                                 .elections_per_hour = NAN};
     if (s != NULL) {

@@ -8,9 +8,9 @@
 /* ---- connection errors ---- */
 
 struct cause {
-    const char *pattern; /* substring of the connection error */
-    const char *explanation;
-    const char *advice; /* lines of at most 100 columns */
+    int err;
+    const char *explanation; /* NULL: err_text */
+    const char *advice;      /* lines of at most 100 columns */
 };
 
 #define START "  Start the member on that machine: `systemctl start cairn`.\n"
@@ -18,7 +18,6 @@ struct cause {
 #define OWN_CERTIFICATE                                                                            \
     "  Pass a client certificate signed by a CA in the server's --trusted-ca-file:\n"              \
     "  --cert=FILE --key=FILE\n"
-#define CLOSES_AT_ONCE "the server closed the connection and may require TLS"
 #define SPEAK_TLS "  If the server uses TLS, use https:// in --endpoints and pass --cacert=FILE.\n"
 #define PLAIN_TEXT "  Use http:// in --endpoints, and omit --cacert, --cert and --key.\n"
 #define CHECK_ROUTE                                                                                \
@@ -26,140 +25,97 @@ struct cause {
 #define CHECK_NETWORK                                                                              \
     "  Check the address, and this machine's interfaces and routes (`ip route`).\n"
 
-/* The first match wins. */
+#define CHECK_NAME                                                                                 \
+    "  Check the host name in --endpoints. To test name resolution, run `getent hosts NAME`.\n"
+#define NO_RESPONSE                                                                                \
+    "  Check that the machine is up and that its firewall allows the port.\n"                      \
+    "  Check the member's log: it may be waiting for quorum.\n"
+
 static const struct cause causes[] = {
-    {"connection refused", "no server is listening", START},
-    {"no route to host", "the machine is unreachable", CHECK_ROUTE},
-    {"host is down", "the machine is unreachable", CHECK_ROUTE},
-    {"network is unreachable", "this machine cannot reach that network", CHECK_NETWORK},
-    {"network is down", "this machine cannot reach that network", CHECK_NETWORK},
-    {"cannot assign requested address", "this machine has no usable source address or port",
-     CHECK_NETWORK},
-    {"no such file or directory", "the socket does not exist", START},
-    {"DNS lookup", "cannot resolve the host name",
-     "  Check the host name in --endpoints. To test name resolution, run `getent hosts NAME`.\n"},
-    {": invalid argument", "invalid endpoint",
+    {ERR_REFUSED, "no server is listening", START},
+    {ERR_NOT_FOUND, "the socket does not exist", START},
+    {ERR_NO_ROUTE, "the machine is unreachable", CHECK_ROUTE},
+    {ERR_HOST_DOWN, "the machine is unreachable", CHECK_ROUTE},
+    {ERR_NET_UNREACHABLE, "this machine cannot reach that network", CHECK_NETWORK},
+    {ERR_NET_DOWN, "this machine cannot reach that network", CHECK_NETWORK},
+    {ERR_NO_ADDRESS, "this machine has no usable source address or port", CHECK_NETWORK},
+    {ERR_NO_HOST, "cannot resolve the host name", CHECK_NAME},
+    {ERR_LOOKUP, "cannot resolve the host name", CHECK_NAME},
+    {ERR_LOOKUP_TIMED_OUT, "cannot resolve the host name", CHECK_NAME},
+    {ERR_TIMED_OUT, "no response", NO_RESPONSE},
+    {ERR_CONNECT_TIMED_OUT, "no response", NO_RESPONSE},
+    {ERR_HANDSHAKE_TIMED_OUT, "no response", NO_RESPONSE},
+    {ERR_INVALID, "invalid endpoint",
      "  Use HOST:PORT, http://HOST:PORT or https://HOST:PORT: --endpoints=127.0.0.1:2379\n"},
-    {"first record does not look like a TLS", "the server does not use TLS", PLAIN_TEXT},
-    {"authentication handshake failed: EOF", "the server does not use TLS", PLAIN_TEXT},
-    /* The server closed the connection without reading the TLS hello. */
-    {"authentication handshake failed: read: connection reset", "the server does not use TLS",
-     PLAIN_TEXT},
-    {"certificate signed by unknown authority",
-     "the server's certificate is signed by an untrusted CA",
-     "  Pass the certificate of the CA that signed the server's certificate with --cacert=FILE.\n"
-     "  If you passed the current CA, the member's certificate or --pki-dir may be outdated.\n"},
-    {"certificate has expired or is not yet valid",
-     "the server's certificate has expired or is not yet valid",
-     "  Renew the server's certificate, which it reloads automatically, or correct this machine's "
-     "clock.\n"},
-    {"certificate is valid for", "the server's certificate does not match the host name",
-     "  Use one of those names in --endpoints, or reissue the certificate with this name.\n"},
-    {"cannot validate certificate for", "the server's certificate does not include this IP address",
-     "  Use a name from the certificate in --endpoints, or reissue it with this IP address.\n"},
-    {"certificate required", "the server requires a client certificate", OWN_CERTIFICATE},
-    {"tls: unknown certificate authority", "the server does not trust the client certificate",
-     OWN_CERTIFICATE},
-    {"tls: expired certificate", "the client certificate has expired", OWN_CERTIFICATE},
-    {"tls: bad certificate", "the server rejected the client certificate", OWN_CERTIFICATE},
-    /* gRPC needs HTTP/2, and peer ports offer only HTTP/1.1. */
-    {"tls: no application protocol", "the port does not serve gRPC and is probably a peer port",
+    {ERR_NOT_TLS, NULL, PLAIN_TEXT},
+    {ERR_NO_PREFACE, NULL, SPEAK_TLS},
+    {ERR_NO_PROTOCOL, NULL,
      "  Use the member's client URL (--advertise-client-urls, usually port 2379) in "
      "--endpoints.\n"},
-    {"server preface: EOF", CLOSES_AT_ONCE, SPEAK_TLS},
-    {"server preface: read: connection reset", CLOSES_AT_ONCE, SPEAK_TLS},
-    {"timed out", "no response",
-     "  Check that the machine is up and that its firewall allows the port.\n"
-     "  Check the member's log: it may be waiting for quorum.\n"},
+    {ERR_CERT_UNTRUSTED, NULL,
+     "  Pass the certificate of the CA that signed the server's certificate with --cacert=FILE.\n"
+     "  If you passed the current CA, the member's certificate or --pki-dir may be outdated.\n"},
+    {ERR_CERT_EXPIRED, NULL,
+     "  Renew the server's certificate, which it reloads automatically, or correct this machine's "
+     "clock.\n"},
+    {ERR_CERT_NAME, NULL,
+     "  Use a name from the certificate in --endpoints, or reissue it with this name or "
+     "address.\n"},
+    {ERR_OWN_CERT_MISSING, NULL, OWN_CERTIFICATE},
+    {ERR_OWN_CERT_UNTRUSTED, NULL, OWN_CERTIFICATE},
+    {ERR_OWN_CERT_EXPIRED, NULL, OWN_CERTIFICATE},
+    {ERR_OWN_CERT_REJECTED, NULL, OWN_CERTIFICATE},
 };
 
-/* An endpoint that is neither up nor failed is still connecting. */
-static const char *failure_of(const struct error_hint_endpoint *e)
-{
-    return e->failure[0] == '\0' ? "timed out" : e->failure;
-}
-
-static const struct cause *cause_of(const char *failure)
+static const struct cause *cause_of(int err)
 {
     for (size_t i = 0; i < ARRAY_LEN(causes); i++) {
-        if (strstr(failure, causes[i].pattern) != NULL) {
+        if (causes[i].err == err) {
             return &causes[i];
         }
     }
     return NULL;
 }
 
-static bool skip_prefix(struct slice *s, const char *prefix)
+bool error_hint_may_be_peer_port(int cause)
 {
-    bool has = slice_has_prefix(*s, slice_cstr(prefix));
-    *s = has ? slice_skip(*s, strlen(prefix)) : *s;
-    return has;
-}
-
-/* Removes the prefixes that only name the layer in which the error occurred. */
-static struct slice strip_prefixes(const char *failure)
-{
-    static const char *const prefixes[] = {
-        "transport: ", "Error while dialing: ", "authentication handshake failed: ",
-        "error reading server preface: ", "tls: failed to verify certificate: "};
-    struct slice s = slice_cstr(failure);
-    if (skip_prefix(&s, "connection error: desc = \"") && s.len > 0) {
-        s.len--;
-    }
-    for (size_t i = 0; i < ARRAY_LEN(prefixes); i++) {
-        (void)skip_prefix(&s, prefixes[i]);
-    }
-    const char *separator =
-        skip_prefix(&s, "dial tcp ") ? strstr((const char *)s.data, ": ") : NULL;
-    return separator == NULL ? s : slice_skip(s, (size_t)(separator + 2 - (const char *)s.data));
-}
-
-void error_hint_connection_failure(const char *failure, struct buf *out)
-{
-    const struct cause *cause = cause_of(failure);
-    if (cause != NULL) {
-        buf_printf(out, "%s (", cause->explanation);
-    }
-    buf_append_slice(out, strip_prefixes(failure));
-    buf_append_cstr(out, cause != NULL ? ")" : "");
-}
-
-bool error_hint_may_be_peer_port(const char *failure)
-{
-    return strstr(failure, "server preface") != NULL ||
-           strstr(failure, "no application protocol") != NULL ||
-           strstr(failure, "connection closed by the server") != NULL;
+    return cause_of(cause) == NULL || cause == ERR_NO_PREFACE || cause == ERR_NO_PROTOCOL;
 }
 
 static void describe_endpoint(const struct error_hint_endpoint *e, struct buf *out)
 {
+    const struct cause *cause = cause_of(e->cause);
+    const char *reason = e->reason[0] != '\0' ? e->reason : err_text(e->cause);
     buf_printf(out, "%s: ", e->addr);
     if (e->client_urls != NULL) {
         buf_append_cstr(out, "this is a peer port, which does not serve clients");
+    } else if (cause != NULL) {
+        buf_printf(out, "%s (%s)",
+                   cause->explanation != NULL ? cause->explanation : err_text(e->cause), reason);
     } else {
-        error_hint_connection_failure(failure_of(e), out);
+        buf_append_cstr(out, reason);
     }
 }
 
-/* Warns about etcd's default peer port, if the member did not confirm that it is one. */
-static void advise_default_peer_port(const struct error_hint_endpoint *e, struct buf *advice)
+/* Adds the advice for endpoint `at`, unless an earlier one has the same cause. */
+static void advise(const struct error_hint_input *t, size_t at, struct buf *advice)
 {
-    static const char text[] =
-        "  Port 2380 is normally the peer port. Clients normally connect to port 2379.\n";
-    const char *port = strrchr(e->addr, ':');
-    if (port != NULL && strcmp(port, ":2380") == 0 && strstr(buf_cstr(advice), text) == NULL) {
-        buf_append_cstr(advice, text);
+    const struct cause *cause = cause_of(t->endpoints[at].cause);
+    const char *port = strrchr(t->endpoints[at].addr, ':');
+    for (size_t i = 0; i < at; i++) {
+        if (t->endpoints[i].cause == t->endpoints[at].cause &&
+            t->endpoints[i].client_urls == NULL) {
+            return;
+        }
     }
-}
-
-/* Adds each piece of advice only once. */
-static void advise(const char *failure, bool targets_one_member, struct buf *advice)
-{
-    const struct cause *cause = cause_of(failure);
-    if (cause != NULL && strstr(buf_cstr(advice), cause->advice) == NULL) {
+    if (port != NULL && strcmp(port, ":2380") == 0) {
+        buf_append_cstr(
+            advice,
+            "  Port 2380 is normally the peer port. Clients normally connect to port 2379.\n");
+    }
+    if (cause != NULL) {
         buf_append_cstr(advice, cause->advice);
-        bool is_down = strcmp(cause->advice, START) == 0;
-        buf_append_cstr(advice, is_down && !targets_one_member ? ANOTHER : "");
+        buf_append_cstr(advice, cause->err == ERR_REFUSED && !t->targets_one_member ? ANOTHER : "");
     }
 }
 
@@ -181,8 +137,7 @@ static void explain_unreachable(const struct error_hint_input *t, struct buf *te
         if (e->client_urls != NULL) {
             buf_printf(advice, "  Use the client port instead: --endpoints=%s\n", e->client_urls);
         } else {
-            advise_default_peer_port(e, advice);
-            advise(failure_of(e), t->targets_one_member, advice);
+            advise(t, i, advice);
         }
     }
 }

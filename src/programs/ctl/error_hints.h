@@ -4,7 +4,7 @@
  * It does no I/O; error_report.c gathers the facts.
  *
  * etcdctl prints "context deadline exceeded" for a stopped server, a wrong certificate and a lost
- * quorum alike. This file has two tables: substrings of connection errors, which use Go's wording,
+ * quorum alike. This file has two tables: causes of connection errors,
  * and errors returned by the server. A server's error text is kept. A connection error is replaced
  * by an explanation, with the original in parentheses.
  *
@@ -19,7 +19,8 @@
 
 struct error_hint_endpoint {
     const char *addr;
-    const char *failure; /* error of its latest connection, or "" */
+    int cause;          /* ERR_* of its latest connection */
+    const char *reason; /* the text of that error, or "" */
     bool is_up;
     const char *client_urls; /* comma-separated, if `addr` is known to be a peer port; else NULL */
 };
@@ -36,12 +37,9 @@ struct error_hint_input {
 /* Clears both buffers and fills them. `text` gets the cause as one line without a newline, or stays
  * empty if the original error should be kept. `advice` gets complete lines. */
 void error_hint_explain(const struct error_hint_input *t, struct buf *text, struct buf *advice);
-/* Appends the explanation of one connection error, such as "no server is listening (connection
- * refused)". */
-void error_hint_connection_failure(const char *failure, struct buf *out);
 /* Appends the advice for the server's ERR_RPC_* code `err`, if there is any, as complete lines. */
 void error_hint_server_error(int err, struct buf *advice);
 /* Returns true if a peer port can cause this connection error. */
-bool error_hint_may_be_peer_port(const char *failure);
+bool error_hint_may_be_peer_port(int cause);
 
 #endif

@@ -44,12 +44,12 @@ static void explain(struct ctl *c, const struct client *client, struct slice ser
     for (size_t i = 0; i < t->count; i++) {
         struct client_endpoint_state s = client_endpoint_at(client, i);
         /* A copy, because the client keeps reconnecting during a probe. */
-        const char *failure = s.failure[0] != '\0' ? s.failure : err_text(s.timeout_err);
-        list[i] = (struct error_hint_endpoint){s.addr, ctl_cstr(c, slice_cstr(failure)), s.is_up};
+        list[i] = (struct error_hint_endpoint){s.addr, s.cause != 0 ? s.cause : s.timeout_err,
+                                               ctl_cstr(c, s.reason), s.is_up};
         may_block = may_block && !s.is_up;
     }
     for (size_t i = 0; i < t->count && may_block; i++) {
-        if (error_hint_may_be_peer_port(list[i].failure)) {
+        if (error_hint_may_be_peer_port(list[i].cause)) {
             list[i].client_urls =
                 ctl_peer_port_probe(c, list[i].addr, client_endpoint_at(client, i).tls);
         }
@@ -110,7 +110,7 @@ void ctl_explain_status(struct ctl *c, const struct client *client, const char *
 void ctl_explain_unreachable(struct ctl *c, const struct client *client, struct buf *text)
 {
     struct client_endpoint_state s = client_endpoint_at(client, 0);
-    if (!c->is_etcd_name && !s.is_up && error_hint_may_be_peer_port(s.failure)) {
+    if (!c->is_etcd_name && !s.is_up && s.cause != 0 && error_hint_may_be_peer_port(s.cause)) {
         struct buf cause = BUF_INIT;
         explain(c, client, SLICE_LIT(""), true, &(struct error_hint_input){0}, &cause);
         if (cause.len > 0) {

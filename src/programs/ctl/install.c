@@ -15,14 +15,12 @@
 #include "ctl/service.h"
 #include "health/conditions.h"
 #include "os/os.h"
-#include "tls/texts.h"
 
 enum {
     START_MS = 30000,
     PROBE_TIMEOUT_MS = 2000,
     PROBE_PAUSE_MS = 200,
-    QUIET_PROBES = 10,           /* before a wait is reported */
-    ROOT_VALIDITY_S = 24 * 3600, /* the key exists only in this process */
+    QUIET_PROBES = 10, /* before a wait is reported */
 };
 
 const struct cli_flag ctl_install_flags[] = {
@@ -90,7 +88,7 @@ static void client_path_add(struct ctl *c, struct buf *out, const char *key, con
     mem_free(cwd);
 }
 
-/* Members do not get a certificate of root, so this needs the administrator's directory. */
+/* Without the administrator's directory, cairnctl uses the member's settings (config_apply.c). */
 static int client_configure(struct install_plan *p)
 {
     struct ctl *c = p->c;
@@ -152,33 +150,14 @@ static const char *own_client_url(struct install_plan *p)
 static int connection_prepare(struct install_plan *p)
 {
     struct ctl *c = p->c;
-    const struct pki_request request = {.role = PKI_CLIENT,
-                                        .name = "root",
-                                        .now_s = ctl_pki_now_s(c),
-                                        .validity_s = ROOT_VALIDITY_S};
-    const struct tls_config conf = {.side = TLS_CLIENT,
-                                    .cert_file = "(temporary)",
-                                    .key_file = "(temporary)",
-                                    .ca_file = p->member_dir};
-    struct pki_pair pair = {0};
-    struct buf cas = BUF_INIT;
-    buf_append_slice(&cas, pki_ca_bundle(p->client_ca));
-    int err = pki_issue(p->client_ca, &request, &pair, &c->fail.text);
-    err = err != 0 ? err
-                   : tls_context_create_from(c->env, &conf,
-                                             &(struct tls_texts){&pair.cert, &pair.key, &cas},
-                                             &c->tls.context, &c->fail.text);
-    pki_pair_deinit(&pair);
-    buf_deinit(&cas);
-    if (err == 0) {
-        net_tls_profile_init(&c->tls.profile, c->tls.context);
-        c->tls.profile.alpn = "h2";
+    int rc = ctl_pki_act_as_root(c, p->member_dir);
+    if (rc == 0) {
         c->endpoints = arena_alloc(&c->cli->arena, sizeof(*c->endpoints));
         c->endpoints[0] = slice_cstr(own_client_url(p));
         c->endpoint_count = 1;
         c->has_settings = true;
     }
-    return ctl_pki_status(c, err);
+    return rc;
 }
 
 static int start_await(struct install_plan *p)

@@ -1,7 +1,7 @@
 # The parts without I/O, which unit tests and fuzz targets link.
-ctl_pure_deps = [cli_dep, kube_dep, metrics_dep]
+ctl_pure_deps = [cli_dep, health_dep, kube_dep, metrics_dep]
 ctl_pure_lib = static_library('cairn_ctl_pure',
-  files('doctor.c', 'doctor_certificates.c', 'doctor_checks.c', 'doctor_migration.c',
+  files('doctor.c', 'doctor_checks.c', 'doctor_migration.c',
     'kv_req.c', 'top.c', 'error_hints.c', 'txn.c', 'undo.c', 'undo_kube.c', 'watch_req.c'),
   include_directories: inc, dependencies: ctl_pure_deps)
 ctl_pure_dep = declare_dependency(link_with: ctl_pure_lib, include_directories: inc,
@@ -10,7 +10,7 @@ ctl_pure_dep = declare_dependency(link_with: ctl_pure_lib, include_directories: 
 ctl_deps = [ctl_pure_dep, utl_dep, client_dep, certificates_dep, metrics_dep, startup_dep]
 ctl_lib = static_library('cairn_ctl',
   files('auth.c', 'backup.c', 'backup_poll.c', 'backup_read.c', 'bootstrap.c', 'bundle.c', 'call.c', 'check.c',
-    'check_stats.c', 'cmds.c', 'ctl.c', 'decode.c', 'discovery.c', 'doctor_cmd.c', 'doctor_etcd.c', 'endpoint.c', 'kv.c', 'lease.c',
+    'check_stats.c', 'cmds.c', 'console.c', 'ctl.c', 'decode.c', 'discovery.c', 'doctor_cmd.c', 'doctor_etcd.c', 'endpoint.c', 'kv.c', 'lease.c',
     'lock.c', 'doctor_collect.c', 'doctor_member_lists.c', 'maintenance.c', 'member.c', 'member_query.c', 'mirror.c', 'recovery_point.c', 'range_pager.c', 'endpoint_select.c',
     'peer_port.c', 'quota.c', 'member_check.c', 'member_replace.c', 'runtime.c', 'snapshot.c', 'standby.c', 'top_cmd.c', 'error_report.c', 'undo_cmd.c', 'upgrade.c',
     'config_apply.c', 'config_file.c', 'install.c', 'install_plan.c', 'pki_cmd.c', 'pki_export.c', 'pki_rotate.c', 'restore.c', 'service.c', 'version.c', 'watch.c'),

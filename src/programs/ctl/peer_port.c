@@ -3,15 +3,22 @@
 
 #include <string.h>
 
+#include "ctl/pki_cmd.h"
 #include "membership/peer_body.h"
 
 enum { PROBE_TIMEOUT_MS = 1000, HTTP_OK = 200 };
 
+const char *ctl_http_url(struct ctl *c, const char *addr, bool is_tls)
+{
+    bool is_unix = strncmp(addr, "unix:", 5) == 0;
+    return ctl_pki_path(c, "%s%s://%s", is_unix ? "unix" : "http", is_tls ? "s" : "",
+                        is_unix ? addr + 5 : addr);
+}
+
 struct net_response ctl_http_get(struct ctl *c, const char *url, const char *path,
                                  uint64_t timeout_ms)
 {
-    /* In the arena, because a connection that is still closing refers to it. */
-    struct net_tls_profile *http1 = arena_alloc(&c->cli->arena, sizeof(*http1));
+    struct net_tls_profile *http1 = &c->http1;
     net_tls_profile_init(http1, c->tls.context);
     http1->alpn = "http/1.1";
     const struct net_request request = {.env = c->env,
@@ -64,14 +71,12 @@ const char *ctl_peer_port_probe(struct ctl *c, const char *addr, const struct ne
     if (tls != NULL && tls != &c->tls.profile.factory) {
         return NULL; /* make-mirror's destination, which has its own certificates */
     }
-    struct buf url = BUF_INIT, own = BUF_INIT, all = BUF_INIT;
-    buf_printf(&url, "%s://%s", tls != NULL ? "https" : "http", addr);
-    client_urls_fetch(c, buf_cstr(&url), &own, &all);
+    struct buf own = BUF_INIT, all = BUF_INIT;
+    client_urls_fetch(c, ctl_http_url(c, addr, tls != NULL), &own, &all);
     struct buf *found = own.len > 0 ? &own : &all;
     const char *result = found->len > 0 ? ctl_cstr(c, buf_slice(found)) : NULL;
     buf_deinit(&own);
     buf_deinit(&all);
-    buf_deinit(&url);
     return result;
 }
 

@@ -22,6 +22,8 @@ const char *ctl_peer_port_probe(struct ctl *c, const char *addr, const struct ne
  * if it has none, or if the peer port does not accept the client's certificate. Thread and duration:
  * as for ctl_peer_port_probe. */
 void ctl_peer_port_client_urls(struct ctl *c, const char *peer_url, struct strv *out);
+/* Returns the URL for the address of a client endpoint, in the CLI's arena. */
+const char *ctl_http_url(struct ctl *c, const char *addr, bool is_tls);
 /* Sends a GET with the command's TLS settings, and waits. The status is 0 without a response. The
  * body lives as long as the command. */
 struct net_response ctl_http_get(struct ctl *c, const char *url, const char *path,

@@ -7,6 +7,7 @@
 #include <stdarg.h>
 
 #include "backup/repository/types.h"
+#include "tls/texts.h"
 
 enum {
     NS_PER_S = 1000000000,
@@ -119,6 +120,35 @@ static int create_pair(struct ctl *c, const char *dir, const char *name, const s
 int ctl_pki_write_ca(struct ctl *c, const char *dir, enum pki_side side, const struct pki_pair *ca)
 {
     return create_pair(c, dir, pki_side_name(side), ca);
+}
+
+int ctl_pki_act_as_root(struct ctl *c, const char *dir)
+{
+    const struct pki_request r = {.role = PKI_CLIENT,
+                                  .name = "root",
+                                  .now_s = ctl_pki_now_s(c),
+                                  .validity_s = ADMIN_VALIDITY_S};
+    const struct tls_config conf = {
+        .side = TLS_CLIENT, .cert_file = "(temporary)", .key_file = "(temporary)", .ca_file = dir};
+    struct pki_ca *ca = NULL;
+    struct pki_pair pair = {0};
+    struct buf cas = BUF_INIT;
+    int err = pki_ca_read(c->env->disk, dir, PKI_CLIENT_CA, &ca, &c->fail.text);
+    err = err != 0 ? err : pki_issue(ca, &r, &pair, &c->fail.text);
+    if (err == 0) {
+        buf_append_slice(&cas, pki_ca_bundle(ca));
+        err =
+            tls_context_create_from(c->env, &conf, &(struct tls_texts){&pair.cert, &pair.key, &cas},
+                                    &c->tls.context, &c->fail.text);
+    }
+    if (err == 0) {
+        net_tls_profile_init(&c->tls.profile, c->tls.context);
+        c->tls.profile.alpn = "h2";
+    }
+    pki_pair_deinit(&pair);
+    pki_ca_destroy(ca);
+    buf_deinit(&cas);
+    return ctl_pki_status(c, err);
 }
 
 int ctl_pki_write_admin(struct ctl *c, const char *dir, const struct pki_pair *ca_text)

@@ -34,6 +34,8 @@ MUST_USE int ctl_pki_validity(struct ctl *c, const char *name, int64_t *out_s);
 /* Writes `dir`/NAME.crt and NAME.key, and creates `dir` if it is missing. */
 MUST_USE int ctl_pki_write_ca(struct ctl *c, const char *dir, enum pki_side side,
                               const struct pki_pair *ca);
+/* Makes later TLS connections use a certificate for root, which the client CA in `dir` signs. Its key exists only in this process. */
+MUST_USE int ctl_pki_act_as_root(struct ctl *c, const char *dir);
 /* Issues a certificate for the user root, valid for one year, and writes it to `dir`/admin.pem. */
 MUST_USE int ctl_pki_write_admin(struct ctl *c, const char *dir, const struct pki_pair *ca);
 /* Returns `prefix` followed by a hyphen and 8 random hexadecimal digits. */

@@ -3,10 +3,9 @@
 
 #include <string.h>
 
+#include "base/error_text.h"
 #include "cli/cli.h"
 #include "config/flags.h"
-
-#define NOT_DEFINED "flag provided but not defined: -"
 
 static void suggest_flag_name(struct slice word, struct buf *hint)
 {
@@ -46,34 +45,21 @@ static void describe_flag_value(const struct flag_spec *s, struct buf *hint)
     }
 }
 
-/* Finds the flag in a message such as `invalid value "8GB" for flag -quota-backend-bytes: parse
- * error`. */
-static const struct flag_spec *flag_in_error(const char *error)
+void server_error_hint(struct buf *hint)
 {
-    struct buf pattern = BUF_INIT;
-    const struct flag_spec *found = NULL;
-    for (size_t i = 0; i < FLAG_COUNT && found == NULL; i++) {
-        const struct flag_spec *s = flag_spec((enum flag_id)i);
-        buf_clear(&pattern);
-        buf_printf(&pattern, " -%s: ", s->name);
-        found = s->name[0] != 0 && strstr(error, buf_cstr(&pattern)) != NULL ? s : NULL;
-    }
-    buf_deinit(&pattern);
-    return found;
-}
-
-void server_error_hint(const char *error, struct buf *hint)
-{
-    const struct flag_spec *s = flag_in_error(error);
-    if (strncmp(error, NOT_DEFINED, strlen(NOT_DEFINED)) == 0) {
-        suggest_flag_name(slice_cstr(error + strlen(NOT_DEFINED)), hint);
-    } else if (strstr(error, " is not a valid flag") != NULL) {
+    const struct error_facts *f = error_facts();
+    if (f->cause == CAUSE_FLAG_UNKNOWN) {
+        suggest_flag_name(slice_make(f->subject, strcspn(f->subject, "=")), hint);
+    } else if (f->cause == CAUSE_NOT_A_FLAG) {
         buf_append_cstr(hint, "start a member with flags only: `cairn --data-dir=DIR`; to manage a "
                               "cluster, use cairnctl");
-    } else if (strncmp(error, "--advertise-client-urls is required", 35) == 0) {
+    } else if (f->cause == CAUSE_NO_ADVERTISED_URL) {
         buf_append_cstr(hint, "add --advertise-client-urls with the URLs at which clients reach "
                               "this member, often the same as --listen-client-urls");
-    } else if (s != NULL) {
-        describe_flag_value(s, hint);
+    }
+    for (enum flag_id id = 0; f->cause == CAUSE_FLAG_VALUE && id < FLAG_COUNT; id++) {
+        if (strcmp(flag_spec(id)->name, f->subject) == 0) {
+            describe_flag_value(flag_spec(id), hint);
+        }
     }
 }

@@ -10,8 +10,8 @@
 
 #include "base/buf.h"
 
-/* Appends a one-sentence hint for the message `error` to `hint`, or nothing if it has none. Thread:
+/* Appends a one-sentence hint for error_facts() to `hint`, or nothing if it has none. Thread:
  * main. */
-void server_error_hint(const char *error, struct buf *hint);
+void server_error_hint(struct buf *hint);
 
 #endif

@@ -48,11 +48,7 @@ static int run(struct ctl *c, struct cli_ctx *cli)
     int rc = cli_cmd_of(cli)->run(cli);
     if (rc != 0) {
         buf_append_slice(&c->err, buf_slice(&c->fail.preamble));
-        const char *text = buf_cstr(&c->fail.text);
-        /* A message that names a command or a flag needs no further hint. */
-        bool has_hint =
-            c->advice.len > 0 || strchr(text, '`') != NULL || strstr(text, "--") != NULL;
-        if (rc == CLI_RC_BAD_ARGS && !c->is_etcd_name && !has_hint) {
+        if (rc == CLI_RC_BAD_ARGS && !c->is_etcd_name && c->advice.len == 0) {
             cli_usage_hint(cli, &c->advice); /* fall back to the command's usage */
         }
         if (!c->is_quiet) {

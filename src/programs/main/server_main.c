@@ -56,7 +56,7 @@ static int usage_error(struct buf *error, bool is_etcd)
 {
     struct buf hint = BUF_INIT;
     if (!is_etcd) {
-        server_error_hint(buf_cstr(error), &hint);
+        server_error_hint(&hint);
     }
     buf_append_byte(error, '\n');
     if (is_etcd) {
@@ -311,7 +311,7 @@ static int report_settings(struct program *p, int rc, int argc, char **argv, boo
     redact_urls(buf_cstr(&raw), &p->error);
     buf_deinit(&raw);
     if (!p->is_etcd) {
-        server_error_hint(buf_cstr(&p->error), &hint);
+        server_error_hint(&hint);
     }
     if (hint.len > 0) {
         log_warn("failed to verify flags", LOG_STR("error", buf_cstr(&p->error)),

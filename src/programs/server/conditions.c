@@ -1,16 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Collects the active conditions (health/conditions.def) that only the process knows: TLS files,
- * memory, the audit log and the standby. It runs on the main thread for every probe, so it only reads state.
+ * memory, recent symptoms, the audit log and the standby. It runs on the main thread for every probe, so it only reads state.
  */
+#include "core/db_access.h"
+#include "os/symptoms.h"
 #include "server/internal.h"
 #include "certificates/renewal.h"
+#include "tls/validity.h"
+
+static int64_t wall_s(const struct server *s)
+{
+    struct env_clock *clock = s->config.member.env->clock;
+    return clock->ops->wall_ns(clock) / 1000000000;
+}
 
 static void collect_tls(const struct server *s, struct condition_set *set)
 {
     const struct server_tls *tls = s->config.tls;
-    struct env_clock *clock = s->config.member.env->clock;
-    int64_t now_s = clock->ops->wall_ns(clock) / 1000000000;
     for (size_t i = 0; tls != NULL && i < SERVER_TLS_CONTEXTS; i++) {
         struct buf reason = BUF_INIT;
         if (tls->contexts[i] == NULL) {
@@ -20,7 +27,7 @@ static void collect_tls(const struct server *s, struct condition_set *set)
             condition_raise(set, CONDITION_CERTIFICATE_RELOAD_REJECTED, "%s", buf_cstr(&reason));
         }
         int64_t end_s = tls_context_cert_expiry_s(tls->contexts[i]);
-        if (end_s != 0 && end_s < now_s) {
+        if (end_s != 0 && end_s < wall_s(s)) {
             condition_raise(set, CONDITION_CERTIFICATE_EXPIRED, "the %s certificate",
                             server_tls_context_name(tls, i));
         }
@@ -28,9 +35,100 @@ static void collect_tls(const struct server *s, struct condition_set *set)
     }
 }
 
+/* Issuers usually renew when a third of the lifetime is left, so the warning comes at a fifth. CRL dates are not enforced. */
+static void collect_expiry(const struct certificate_role *role, int64_t now_s,
+                           struct condition_set *set)
+{
+    static const char *const kinds[TLS_VALIDITY_KIND_COUNT] = {[TLS_VALIDITY_LEAF] = "certificate",
+                                                               [TLS_VALIDITY_CHAIN] =
+                                                                   "certificate chain",
+                                                               [TLS_VALIDITY_CA] = "CA"};
+    struct tls_validity all[TLS_VALIDITIES_MAX];
+    size_t count = role->context == NULL ? 0 : tls_context_validities(role->context, all);
+    for (const struct tls_validity *v = all; v < all + count; v++) {
+        int64_t left_s = v->not_after_s - now_s, limit_s = (v->not_after_s - v->not_before_s) / 5;
+        limit_s = limit_s < HEALTH_CERTIFICATE_S ? limit_s : HEALTH_CERTIFICATE_S;
+        if (kinds[v->kind] != NULL && left_s < limit_s &&
+            (left_s >= 0 || v->kind != TLS_VALIDITY_LEAF)) {
+            struct buf when = BUF_INIT;
+            condition_expiry_text(&when, (double)left_s);
+            condition_raise(set,
+                            left_s < limit_s / 3 ? CONDITION_CERTIFICATE_RENEWAL_URGENT
+                                                 : CONDITION_CERTIFICATE_EXPIRING,
+                            "its %s %s %s", role->name, kinds[v->kind], buf_cstr(&when));
+            buf_deinit(&when);
+        }
+    }
+}
+
+/* A condition is active while its window has at least this many events, of this total duration. */
+static const struct {
+    enum os_symptom symptom;
+    enum condition_id condition;
+    unsigned window_s, count, total_s;
+    const char *label; /* precedes the subject */
+} symptoms[] = {
+    {OS_SLOW_FSYNC, CONDITION_DISK_SLOW, 60, 1, 5, "WAL fsyncs"},
+    {OS_SLOW_READ, CONDITION_DISK_SLOW, 60, 1, 5, "reads"},
+    {OS_SLOW_ROUND_TRIP, CONDITION_NETWORK_SLOW, 60, 5, 0, "to "},
+    {OS_SLOW_LOOKUP, CONDITION_DNS_SLOW, 60, 1, 0, "for "},
+    {OS_PACKET_LOSS, CONDITION_PACKET_LOSS, 60, 1, 0, "to "},
+    {OS_PAUSE, CONDITION_PROCESS_PAUSED, 60, 1, 0, "in the last minute"},
+    {OS_LOG_BLOCKED, CONDITION_LOG_BLOCKED, 3, 1, 0, "a write hangs"},
+    {OS_FEW_DESCRIPTORS, CONDITION_FILE_DESCRIPTORS_HIGH, 10, 1, 0, ""},
+    {OS_LEADER_CHANGE, CONDITION_FREQUENT_LEADER_CHANGES, 900, HEALTH_LEADER_CHANGES + 1, 0, ""},
+    {OS_CLIENT_DENIED, CONDITION_CLIENT_LOCKED_OUT, 60, 5, 0, "its common name is "},
+};
+
+static void collect_symptoms(const struct server *s, struct condition_set *set)
+{
+    struct core *core = driver_core(s->parts->driver);
+    for (size_t i = 0; i < ARRAY_LEN(symptoms); i++) {
+        const struct os_symptom_summary sum =
+            os_symptom_summary(symptoms[i].symptom, symptoms[i].window_s * UINT64_C(1000));
+        if (sum.count >= symptoms[i].count && sum.total_ms / 1000 >= symptoms[i].total_s) {
+            condition_raise(set, symptoms[i].condition,
+                            sum.longest_ms > 0 ? "%s%s, up to %llu ms" : "%s%s", symptoms[i].label,
+                            sum.subject, (unsigned long long)sum.longest_ms);
+        }
+    }
+    /* A change of users or roles may have fixed it. If not, the next denial shows that. */
+    set->is_active[CONDITION_CLIENT_LOCKED_OUT] &=
+        s->denied_auth_revision == core_auth_revision(core);
+}
+
+void server_health_append(void *arg, struct grpc_call *call, struct buf *out)
+{
+    const struct server *s = arg;
+    struct core *core = driver_core(s->parts->driver);
+    struct strv names = {0};
+    if (s->config.tls != NULL && s->config.tls->pki != NULL) {
+        wire_append_bytes(out, 2, cert_renewal_digests(s->config.tls->pki));
+        wire_append_u64(out, 3, core_member_id(core));
+        wire_append_u64(out, 4, (uint64_t)wall_s(s));
+    }
+    wire_append_u64(out, 5, true);
+    wire_append_u64(out, 6, s->config.member.has_join_list);
+    if (!core_auth_is_enabled(core) && s->config.member.service.client_cert_auth &&
+        grpc_call_peer_common_name(call) != NULL) {
+        wire_append_bytes(out, 7, slice_cstr(grpc_call_peer_common_name(call)));
+        net_server_common_names(s->parts->net, &names);
+    }
+    for (size_t i = 0; i < names.count; i++) {
+        wire_append_bytes(out, 8, slice_cstr(names.items[i]));
+    }
+    strv_deinit(&names);
+}
+
 void server_conditions(void *arg, struct condition_set *set)
 {
     const struct server *s = arg;
+    struct certificate_role roles[SERVER_CERTIFICATE_ROLES];
+    server_certificate_roles(s, roles);
+    for (size_t i = 0; i < ARRAY_LEN(roles); i++) {
+        collect_expiry(&roles[i], wall_s(s), set);
+    }
+    collect_symptoms(s, set);
     collect_tls(s, set);
     if (s->config.tls != NULL && s->config.tls->pki != NULL) {
         cert_renewal_conditions(s->config.tls->pki, set);

@@ -5,6 +5,7 @@
 #ifndef SERVER_INTERNAL_H
 #define SERVER_INTERNAL_H
 
+#include "certificates/expiry_metrics.h"
 #include "grpc/server.h"
 #include "backup/repository/types.h"
 #include "base/url.h"
@@ -81,7 +82,8 @@ struct server {
     size_t known_count;
     struct metric_series *alarms[SERVER_KNOWN_MAX];
     size_t alarm_count;
-    struct core_quota_set quota; /* the request that applies a reloaded quota flag */
+    struct core_quota_set quota;   /* the request that applies a reloaded quota flag */
+    uint64_t denied_auth_revision; /* at the last OS_CLIENT_DENIED */
     bool must_restart;
     bool is_removed;
     bool is_setting_quota;
@@ -119,5 +121,12 @@ void server_applied(void *arg, const struct core_apply_count *kinds, size_t coun
 void server_metrics_collect_peers(struct server *s, struct metrics *m);
 /* Observes a round-trip time to peer `id`. A callback of node_events. */
 void server_metrics_rtt(void *arg, uint64_t id, uint64_t ns);
+
+enum { SERVER_CERTIFICATE_ROLES = SERVER_TLS_CONTEXTS + 1 };
+/* Lists the TLS contexts of the process. */
+void server_certificate_roles(const struct server *s,
+                              struct certificate_role roles[SERVER_CERTIFICATE_ROLES]);
+/* Implements service_options.append_health. */
+void server_health_append(void *arg, struct grpc_call *call, struct buf *out);
 
 #endif

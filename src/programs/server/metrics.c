@@ -12,6 +12,7 @@
 #include "mvcc/watch.h"
 #include "os/os.h"
 #include "config/flags.h"
+#include "os/symptoms.h"
 #include "server/internal.h"
 #include "certificates/expiry_metrics.h"
 
@@ -35,6 +36,9 @@ static void on_timing(void *arg, enum driver_timing timing, uint64_t ns)
                         (double)ns / 1e6);
         metrics_set(s->parts->metrics, METRIC_DEBUGGING_MVCC_DB_COMPACTION_LAST, (double)now_s);
         return;
+    }
+    if (timing == DRIVER_WAL_SYNC && ns / 1000000 > HEALTH_FSYNC_MS) {
+        os_symptom_add(OS_SLOW_FSYNC, ns / 1000000, "");
     }
     metrics_observe(s->parts->metrics, ids[timing], (double)ns / 1e9);
 }
@@ -399,17 +403,24 @@ static void collect_tracing(const struct server *s, struct metrics *m)
     }
 }
 
-static void collect_certificates(const struct server *s, struct metrics *m)
+void server_certificate_roles(const struct server *s,
+                              struct certificate_role roles[SERVER_CERTIFICATE_ROLES])
 {
     /* In the order of server_tls.contexts. Label values are stable, unlike the names in the log. */
     static const char *const names[SERVER_TLS_CONTEXTS] = {"server", "peer", "peer-client",
                                                            "standby"};
     const struct server_tls *tls = s->config.tls;
-    struct certificate_role roles[SERVER_TLS_CONTEXTS + 1] = {
-        [SERVER_TLS_CONTEXTS] = {"backup", backup_agent_tls_context(s->parts->backup)}};
+    roles[SERVER_TLS_CONTEXTS] =
+        (struct certificate_role){"backup", backup_agent_tls_context(s->parts->backup)};
     for (size_t i = 0; i < SERVER_TLS_CONTEXTS; i++) {
         roles[i] = (struct certificate_role){names[i], tls == NULL ? NULL : tls->contexts[i]};
     }
+}
+
+static void collect_certificates(const struct server *s, struct metrics *m)
+{
+    struct certificate_role roles[SERVER_CERTIFICATE_ROLES];
+    server_certificate_roles(s, roles);
     certificate_metrics_collect(m, roles, ARRAY_LEN(roles));
 }
 

@@ -8,6 +8,8 @@
  */
 #include <stdio.h>
 
+#include "core/db_access.h"
+#include "os/symptoms.h"
 #include "server/internal.h"
 
 /* Returns the series of an API version. One version is cached, because consecutive calls usually
@@ -97,6 +99,12 @@ void server_call_handled(void *arg, struct grpc_call *call, enum grpc_code code,
         metric_observe(s->grpc_metrics[i].handling_seconds, seconds);
     }
     observe_request(s, grpc_call_method(call), &s->call_series[i], code == GRPC_OK, seconds);
+    const char *name = code == GRPC_PERMISSION_DENIED ? grpc_call_peer_common_name(call) : NULL;
+    if (name != NULL && name[0] != '\0' && slice_equal_cstr(service_user(call), name) &&
+        strcmp(grpc_call_method(call)->service, "etcdserverpb.KV") == 0) {
+        s->denied_auth_revision = core_auth_revision(driver_core(s->parts->driver));
+        os_symptom_add(OS_CLIENT_DENIED, 0, name);
+    }
     server_request_stats(s, call, duration_ns);
     audit_end(&s->audit, call, code);
 }

@@ -5,6 +5,7 @@
  */
 #include <stdio.h>
 
+#include "os/symptoms.h"
 #include "peer/peer.h"
 #include "server/internal.h"
 
@@ -77,6 +78,10 @@ void server_metrics_rtt(void *arg, uint64_t id, uint64_t ns)
     char remote[ID_TEXT_MAX];
     id_text(id, remote);
     const char *to[] = {remote};
+    const struct member *peer = membership_find(core_members(driver_core(s->parts->driver)), id);
+    if (peer != NULL && ns / 1000000 > HEALTH_ROUND_TRIP_MS) {
+        os_symptom_add(OS_SLOW_ROUND_TRIP, ns / 1000000, peer->name);
+    }
     metric_observe(metrics_with(s->parts->metrics, METRIC_NETWORK_PEER_ROUND_TRIP_TIME_SECONDS, to),
                    (double)ns / 1e9);
 }

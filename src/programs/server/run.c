@@ -24,7 +24,8 @@ int server_run_failed(const struct server_run *r, const char *etcd_message, cons
     redact_urls(text, &shown);
     text = buf_cstr(&shown);
     const struct startup_error facts = {
-        .error = text,
+        .facts = *error_facts(),
+        .is_standby = flag_text(r->flags, FLAG_ID_STANDBY_OF)[0] != '\0',
         .name = flag_text(r->flags, FLAG_ID_NAME),
         .data_dir = c->data_dir,
         .initial_cluster = c->initial_cluster == NULL ? "" : c->initial_cluster,
@@ -316,6 +317,7 @@ static int create(struct server_run *r, struct buf *error)
                   LOG_STR("next", STARTUP_DISK_FULL_ADVICE), LOG_STR("error", buf_cstr(error)));
         server_startup_status(r, "the disk is full; waiting for space");
         buf_clear(error);
+        error_facts_set(CAUSE_NONE, "");
         wait.pause(wait.arg, DISK_FULL_RETRY_MS);
     }
 }
@@ -387,6 +389,7 @@ int server_run(struct server_run *r)
 {
     for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
         r->step = steps[i].name;
+        error_facts_set(CAUSE_NONE, "");
         int rc = steps[i].run(r);
         if (rc != SERVER_RUN_CONTINUE) {
             stop_renewal(r);

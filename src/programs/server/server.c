@@ -202,12 +202,6 @@ static void on_proposal(void *arg, struct grpc_call *call, uint64_t id)
     audit_proposal(&((struct server *)arg)->audit, call, id);
 }
 
-static struct slice ca_digests(void *arg)
-{
-    const struct server *s = arg;
-    return cert_renewal_digests(s->config.tls->pki);
-}
-
 static int open_member(struct server *s, struct buf *error)
 {
     struct node_config mc = s->config.member;
@@ -224,9 +218,7 @@ static int open_member(struct server *s, struct buf *error)
     mc.arg = s;
     mc.service.on_range = on_range;
     mc.service.on_proposal = on_proposal;
-    if (s->config.tls != NULL && s->config.tls->pki != NULL) {
-        mc.service.ca_digests = ca_digests;
-    }
+    mc.service.append_health = server_health_append;
     mc.service.observer_arg = s;
     return node_open(&mc, &s->member, error);
 }

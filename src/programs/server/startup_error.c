@@ -7,56 +7,30 @@
 #include "os/os.h"
 #include "state_machine/db_generation.h"
 
-/* Returns the text after `pattern`, up to any character of `ends`. */
-static struct slice text_after(const char *error, const char *pattern, const char *ends)
-{
-    const char *at = strstr(error, pattern);
-    at = at == NULL ? "" : at + strlen(pattern);
-    return (struct slice){(const uint8_t *)at, strcspn(at, ends)};
-}
-
-/* Extracts the address from "listen tcp 10.0.0.1:2379: bind: ...". */
-static struct slice address_of(const char *error)
-{
-    struct slice s = text_after(error, "listen tcp ", " ");
-    s.len -= s.len > 0;
-    return s;
-}
-
-static unsigned port_of(const char *error)
-{
-    struct slice s = address_of(error);
-    size_t at = s.len;
-    while (at > 0 && s.data[at - 1] != ':') {
-        at--;
-    }
-    return at == 0 ? 0 : (unsigned)strtoul((const char *)s.data + at, NULL, 10);
-}
-
-/* Extracts the path in an error, which starts at its first slash. */
-static struct slice path_of(const char *error)
-{
-    const char *at = strchr(error, '/');
-    return at == NULL ? (struct slice){NULL, 0}
-                      : (struct slice){(const uint8_t *)at, strcspn(at, ":;,")};
-}
-
 /* ---- one function per cause ---- */
 
 #define LISTEN_FLAGS "--listen-client-urls, --listen-peer-urls or --listen-metrics-urls"
 
+static unsigned port_of(const struct startup_error *f)
+{
+    const char *colon = strrchr(f->facts.subject, ':');
+    return colon == NULL ? 0 : (unsigned)strtoul(colon + 1, NULL, 10);
+}
+
+/* The process may be the source of a standby, or another member that must keep running. */
 static void port_in_use(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    unsigned port = port_of(f->error);
-    buf_printf(problem, "port %u is in use by ", port);
-    os_port_owner(port, problem);
-    buf_append_cstr(next, "stop that process, or choose another port with " LISTEN_FLAGS);
+    buf_printf(problem, "port %u is in use by ", port_of(f));
+    os_port_owner(port_of(f), problem);
+    buf_append_cstr(next, "choose another port with " LISTEN_FLAGS);
+    buf_append_cstr(next, f->is_standby ? ", and set --advertise-client-urls to match"
+                                        : "; stop that process only if this member replaces it");
 }
 
 static void no_such_address(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
     buf_append_cstr(problem, "this machine does not have the address ");
-    buf_append_slice(problem, address_of(f->error));
+    buf_append_cstr(problem, f->facts.subject);
     buf_append_cstr(
         next,
         "run `ip address` to list this machine's addresses, and use one of them in " LISTEN_FLAGS);
@@ -65,42 +39,46 @@ static void no_such_address(const struct startup_error *f, struct buf *problem, 
 static void no_such_port(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
     buf_append_cstr(problem, "invalid port: ");
-    buf_append_slice(problem, address_of(f->error));
+    buf_append_cstr(problem, f->facts.subject);
     buf_append_cstr(next, "use a port from 1 to 65535 in " LISTEN_FLAGS);
 }
 
 static void privileged_port(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    buf_printf(problem, "port %u requires root privileges", port_of(f->error));
+    buf_printf(problem, "port %u requires root privileges", port_of(f));
     buf_append_cstr(next, "use port 1024 or higher in " LISTEN_FLAGS);
 }
 
-/* Returns the data directory, or the path in the error if that is outside it. */
-static struct slice affected_path(const struct startup_error *f, bool *out_is_data)
+/* Returns the data or WAL directory if the subject is inside it or unknown, and otherwise the subject. */
+static const char *affected_path(const struct startup_error *f)
 {
-    struct slice path = path_of(f->error);
-    *out_is_data = path.len == 0 || strstr(f->error, f->data_dir) != NULL;
-    return *out_is_data ? slice_cstr(f->data_dir) : path;
+    const char *path = f->facts.subject, *dirs[] = {f->wal_dir, f->data_dir};
+    for (size_t i = 0; i < ARRAY_LEN(dirs); i++) {
+        size_t n = strlen(dirs[i]);
+        if (n > 0 && strncmp(path, dirs[i], n) == 0 &&
+            (path[n] == '\0' || path[n] == '/' || path[n - 1] == '/')) {
+            return dirs[i];
+        }
+    }
+    return path[0] != '\0' ? path : f->data_dir;
 }
 
 static void permission_denied(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    bool is_data;
-    struct slice path = affected_path(f, &is_data);
+    const char *path = affected_path(f);
     buf_append_cstr(problem, "user ");
     os_user_name(problem);
-    buf_append_cstr(problem, " has no permission to access ");
-    buf_append_slice(problem, path);
-    buf_append_cstr(next, is_data ? "run as root: chown -R " : "run as root: chown ");
+    buf_printf(problem, " has no permission to access %s", path);
+    buf_printf(next,
+               "`namei -l %s` shows the permissions. If the owner is wrong, run as root: chown %s",
+               path, path == f->facts.subject ? "" : "-R ");
     os_user_name(next);
-    buf_append_cstr(next, ": ");
-    buf_append_slice(next, path);
+    buf_printf(next, ": %s", path);
 }
 
 static void read_only(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    bool is_data;
-    buf_append_slice(problem, affected_path(f, &is_data));
+    buf_append_cstr(problem, affected_path(f));
     buf_append_cstr(problem, " is on a read-only file system");
     buf_append_cstr(
         next,
@@ -110,16 +88,15 @@ static void read_only(const struct startup_error *f, struct buf *problem, struct
 
 static void disk_full(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    bool is_data;
     buf_append_cstr(problem, "the disk is full: ");
-    buf_append_slice(problem, affected_path(f, &is_data));
+    buf_append_cstr(problem, affected_path(f));
     buf_append_cstr(next, STARTUP_DISK_FULL_ADVICE);
 }
 
 static void no_such_file(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
     buf_append_cstr(problem, "file not found: ");
-    buf_append_slice(problem, path_of(f->error));
+    buf_append_cstr(problem, f->facts.subject);
     buf_append_cstr(
         next, "check the path in the flags, the environment variables and the configuration file");
 }
@@ -196,9 +173,6 @@ static void too_many_learners(const struct startup_error *f, struct buf *problem
 /* The files are never moved automatically, because a wrong --wal-dir looks the same. */
 static void unusable_with_join(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    if (!f->has_join_list) {
-        return;
-    }
     buf_printf(problem, "the data of member %s is unusable", f->name);
     buf_printf(next,
                "check the disk (`dmesg`), the mounts and --wal-dir. If the data is corrupt and the "
@@ -228,43 +202,37 @@ static void unusable_database(const struct startup_error *f, struct buf *problem
 static void unreadable_wal(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
     buf_printf(problem, "the WAL of member %s is corrupt or unreadable", f->name);
-    buf_append_cstr(next, "check the disk (`dmesg`) and --wal-dir. If the WAL is corrupt, keep the "
-                          "files, and " DB_GENERATION_RECOVERY_HINT);
+    buf_append_cstr(next,
+                    "check the disk (`dmesg`) and --wal-dir. If the WAL is corrupt, keep the "
+                    "files, and use `cairnctl member replace` to " DB_GENERATION_RECOVERY_HINT);
 }
 
-/* The first matching pattern that has an explanation wins. */
-static const struct {
-    const char *pattern;
-    void (*explain)(const struct startup_error *f, struct buf *problem, struct buf *next);
-} causes[] = {
-    {"bind: address already in use", port_in_use},
-    {"bind: cannot assign requested address", no_such_address},
-    {"bind: permission denied", privileged_port},
-    {"bind: invalid argument", no_such_port},
-    {"ermission denied", permission_denied},
-    {"ead-only file system", read_only},
-    {"o space left on device", disk_full},
-    {"isk quota exceeded", disk_full},
-    {"is in use: another process", data_dir_locked},
-    {DB_GENERATION_RECOVERY_HINT, unusable_with_join},
-    {"cannot read the WAL: ", unusable_with_join},
-    {"but there is no WAL in", unusable_with_join},
-    {DB_GENERATION_RECOVERY_HINT, unusable_database},
-    {": no such file or directory", no_such_file},
-    {"couldn't find local name", no_such_name},
-    {"has already been bootstrapped", already_bootstrapped},
-    {"could not retrieve cluster information", cluster_unreachable},
-    {"error validating peerURLs", not_added},
-    {"incompatible with current running cluster", incompatible_cluster},
-    {"too many learner members", too_many_learners},
-    {"cannot read the WAL: ", unreadable_wal},
+static void (*const causes[CAUSE_COUNT])(const struct startup_error *f, struct buf *problem,
+                                         struct buf *next) = {
+    [CAUSE_FILE_DENIED] = permission_denied,
+    [CAUSE_READ_ONLY] = read_only,
+    [CAUSE_DISK_FULL] = disk_full,
+    [CAUSE_FILE_MISSING] = no_such_file,
+    [CAUSE_PORT_IN_USE] = port_in_use,
+    [CAUSE_NO_SUCH_ADDRESS] = no_such_address,
+    [CAUSE_PORT_PRIVILEGED] = privileged_port,
+    [CAUSE_PORT_INVALID] = no_such_port,
+    [CAUSE_DIRECTORY_LOCKED] = data_dir_locked,
+    [CAUSE_NAME_NOT_LISTED] = no_such_name,
+    [CAUSE_ALREADY_BOOTSTRAPPED] = already_bootstrapped,
+    [CAUSE_CLUSTER_UNREACHABLE] = cluster_unreachable,
+    [CAUSE_NOT_ADDED] = not_added,
+    [CAUSE_CLUSTER_INCOMPATIBLE] = incompatible_cluster,
+    [CAUSE_TOO_MANY_LEARNERS] = too_many_learners,
+    [CAUSE_DATABASE_UNUSABLE] = unusable_database,
+    [CAUSE_WAL_UNREADABLE] = unreadable_wal,
 };
 
 void startup_error_explain(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
-    for (size_t i = 0; problem->len == 0 && i < ARRAY_LEN(causes); i++) {
-        if (strstr(f->error, causes[i].pattern) != NULL) {
-            causes[i].explain(f, problem, next);
-        }
+    if (f->has_join_list && f->facts.cause >= CAUSE_DATABASE_UNUSABLE) {
+        unusable_with_join(f, problem, next);
+    } else if (causes[f->facts.cause] != NULL) {
+        causes[f->facts.cause](f, problem, next);
     }
 }

@@ -4,7 +4,7 @@
  *
  * etcd's "discovery failed: listen tcp 127.0.0.1:2379: bind: address already in use" starts with
  * something that did not happen, and does not name the process that holds the port. A table maps
- * substrings of error texts, Go's and Cairn's, to a plain sentence and a next step. The original
+ * each enum error_cause to a plain sentence and a next step. The original
  * error stays in the log line.
  *
  * Thread: main, at startup; it may read /proc. See test/e2e/user_messages_test.py.
@@ -12,15 +12,15 @@
 #ifndef SERVER_STARTUP_ERROR_H
 #define SERVER_STARTUP_ERROR_H
 
-#include "base/buf.h"
+#include "base/error_text.h"
 
 #define STARTUP_DISK_FULL_ADVICE                                                                   \
     "free space on that disk or enlarge it. The member's files are intact; do not delete any of "  \
     "them"
 
-/* The error text and the relevant settings. No field may be NULL. */
+/* The failure and the relevant settings. No field may be NULL. */
 struct startup_error {
-    const char *error;
+    struct error_facts facts;
     const char *name;
     const char *data_dir;
     const char *initial_cluster;
@@ -28,6 +28,7 @@ struct startup_error {
     const char *backup_to;      /* without credentials; "": no backup */
     const char *wal_dir;        /* "": inside the data directory */
     bool has_join_list;
+    bool is_standby;
 };
 
 /* Appends the explanation to `problem` and the next step to `next`; both must be empty. Appends nothing for an unknown

@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "base/log.h"
 #include "os/os.h"
+#include "os/symptoms.h"
 #include "peer/peer.h"
 #include "server/server.h"
 
@@ -164,6 +165,11 @@ static void on_timer(struct env_timer *timer)
     core_status(core_of(s), &st);
     if (node_stage(s->member) >= NODE_DRAINING) {
         return;
+    }
+    os_symptoms_sample(s->env);
+    for (; s->leader_changes + 1 < st.leader_changes;
+         s->leader_changes++) { /* the first leader is no change */
+        os_symptom_add(OS_LEADER_CHANGE, 0, "");
     }
     ready_notify(s);
     if (driver_lost_files(node_parts(s->member)->driver) != NULL) {

@@ -21,6 +21,7 @@ struct status_notify {
     struct env *env; /* NULL: not started */
     const struct node *member;
     struct env_timer timer;
+    uint64_t leader_changes;
     uint64_t leader;        /* last logged; 0: none */
     uint64_t leaderless_ms; /* since when there is no leader; 0: there is one */
     uint64_t last_log_ms;

@@ -558,12 +558,6 @@ static int settings_read(struct recover *r, struct cli_ctx *ctx)
     return 0;
 }
 
-static bool is_corruption(int err)
-{
-    return err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_MALFORMED ||
-           err == ERR_TRUNCATED || err == ERR_VERSION;
-}
-
 int utl_run_recover(struct cli_ctx *ctx)
 {
     struct utl *u = ctx->user;
@@ -583,9 +577,8 @@ int utl_run_recover(struct cli_ctx *ctx)
         show_summary(&r);
         show_next_steps(&r);
     }
-    const char *link = "docs/how-to/disaster-recovery.md#if-the-surviving-disk-is-corrupt";
-    if (is_corruption(err) && strstr(buf_cstr(r.error), link) == NULL) {
-        buf_printf(r.error, "\nWithout a quorum, see %s", link);
+    if (offline_member_is_corruption(err)) {
+        buf_append_cstr(r.error, OFFLINE_MEMBER_CORRUPT_ADVICE);
     }
     offline_member_close(&r.member);
     return err == 0 ? CLI_RC_OK : CLI_RC_ERROR;

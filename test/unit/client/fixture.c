@@ -133,6 +133,12 @@ void net_channel_destroy(struct net_channel *ch)
     ch->is_destroyed = true;
 }
 
+int net_channel_failure(const struct net_channel *ch, int err, struct buf *reason)
+{
+    (void)ch, (void)reason;
+    return err;
+}
+
 int net_channel_timeout_err(const struct net_channel *ch)
 {
     (void)ch;

@@ -42,14 +42,10 @@ static void make_healthy(void)
                                             .db_bytes = 1e9,
                                             .in_use_bytes = 8e8,
                                             .quota_bytes = 2e9,
-                                            .quota_used_bytes = NAN,
                                             .clock_offset_s = 0.4,
-                                            .certificate_name = "server certificate",
                                             .certificate_left_s = 300 * DAY_S,
-                                            .certificate_lifetime_s = INFINITY,
                                             .fsync_p99_s = 0.004,
                                             .round_trip_p99_s = 0.001,
-                                            .stalled_s = NAN,
                                             .fd_usage = 0.1,
                                             .elections_per_hour = 1,
                                             .has_metrics = true};
@@ -97,7 +93,7 @@ static void unavailable_members_are_reported(void **s)
     expect("warning member m2\n", 1);
     members[0].has_status = members[1].has_status = false;
     members[2].leader = 0;
-    expect("critical quorum -\ncritical leader m3\nwarning member m1\nwarning member m2\n", 2);
+    expect("critical quorum -\nwarning member m1\nwarning member m2\ncritical leader m3\n", 2);
     members[2].is_started = members[2].has_status = false;
     expect("warning unstarted m3\n", 1);
     members[2].id = 0;
@@ -120,22 +116,20 @@ static void quota_and_alarms_are_reported(void **s)
     (void)s;
     make_healthy();
     members[0].db_bytes = 1.7e9;
-    members[0].in_use_bytes = 1.6e9;
+    members[0].in_use_bytes = 1.65e9;
     expect("warning quota m1\n", 1);
     members[0].db_bytes = 1.95e9;
-    members[0].in_use_bytes = 1.9e9;
+    members[0].in_use_bytes = 1.92e9;
     members[0].alarms = DOCTOR_NOSPACE;
     expect("critical nospace m1\ncritical quota m1\n", 2);
     members[0].in_use_bytes = 1e8;
     expect("note space m1\n", 0);
     /* in Cairn, the file may exceed what counts against the quota */
     members[0].db_bytes = 1.95e9;
-    members[0].in_use_bytes = 1.6e9;
-    members[0].quota_used_bytes = 1.65e9;
+    members[0].in_use_bytes = 1.65e9;
     expect("warning quota m1\n", 1);
     members[0].db_bytes = 1.95e9;
     members[0].in_use_bytes = 1.6e9;
-    members[0].quota_used_bytes = 0;
     expect("", 0);
     members[2].alarms = DOCTOR_CORRUPT;
     expect("critical corrupt m3\n", 2);
@@ -168,23 +162,33 @@ static void latency_and_overload_are_reported(void **s)
     members[0].fsync_p99_s = 0.3;
     members[1].round_trip_p99_s = 0.3;
     members[2].lag = 40000;
-    expect("warning disk m1\nwarning network m2\nwarning lag m3\n", 1);
-    members[0].stalled_s = 12;
+    expect("warning disk m1\nwarning lag m3\nwarning network m2\n", 1);
     members[1].fd_usage = 0.9;
     members[2].elections_per_hour = 9;
-    expect("critical stall m1\nwarning descriptors m2\nwarning elections -\n", 2);
+    expect("warning descriptors m2\nwarning elections -\n", 1);
     members[2].has_metrics = false;
     expect("note metrics m3\n", 0);
 }
 
-static void corruption_is_reported(void **s)
+static void consequences_are_folded(void **s)
 {
     (void)s;
+    struct buf out = BUF_INIT;
     make_healthy();
-    members[0].corrupt_extents = 3;
-    expect("warning damage m1\n", 1);
-    members[0].unrepaired_extents = 1;
-    expect("critical damage m1\n", 2);
+    members[0].has_status = members[1].has_status = false;
+    members[2].leader = 0;
+    members[2].elections_per_hour = 9;
+    doctor_evaluate(&state, &found);
+    doctor_print(&state, &found, &out);
+    assert_non_null(strstr(buf_cstr(&out),
+                           "          m2: is unreachable:\n          Consequences (details "
+                           "with -w json): no_leader, frequent_leader_changes\n"));
+    assert_string_equal(strstr(buf_cstr(&out), SEE), SEE "quorum_lost\n");
+    buf_deinit(&out);
+    make_healthy();
+    members[0].fsync_p99_s = 1; /* since its start, while the member judges the last minute */
+    members[0].judges_itself = true;
+    expect("", 0);
 }
 
 static void version_mismatches_are_reported(void **s)
@@ -222,7 +226,7 @@ static void backup_findings_are_reported(void **s)
     state.reported = &rows[1];
     state.reported_count = 1;
     members[1].has_status = members[2].has_status = false;
-    expect("critical quorum -\ncritical backup -\nwarning member m2\nwarning member m3\n", 2);
+    expect("critical quorum -\nwarning member m2\nwarning member m3\ncritical backup -\n", 2);
     buf_deinit(&out);
 }
 
@@ -242,8 +246,8 @@ static void member_conditions_are_reported(void **s)
         members[i].conditions = &reported[1];
         members[i].condition_count = 2;
     }
-    members[0].stalled_s = 5; /* covers the first member's condition only */
-    expect("critical stall m1\ncritical alarm_corrupt -\ncritical disk_stalled m2\n", 2);
+    members[0].alarms = DOCTOR_CORRUPT; /* the same problem as the condition */
+    expect("critical disk_stalled m1\ncritical disk_stalled m2\ncritical corrupt m1\n", 2);
     members[1].has_unread_conditions = true;
     expect("warning conditions m2\n", 1);
 
@@ -277,7 +281,7 @@ static void findings_print_as_text_and_json(void **s)
         buf_cstr(&out),
         "critical  m3: its server certificate expires in 36 hours\n"
         "          Connections that depend on it fail after that. Renew it on the member, as\n"
-        "          docs/how-to/certificates.md describes.\n" SEE "certificate_expiring\n"
+        "          docs/how-to/certificates.md describes.\n" SEE "certificate_renewal_urgent\n"
         "warning   m2: supports only etcd version 3.6.9, while other members support 3.7\n"
         "          Upgrade or migrate this member. Until then, the cluster version cannot "
         "rise.\n" SEE "version_mismatch\n");
@@ -356,11 +360,12 @@ static void advice_without_a_quorum_needs_none(void **s)
         .identifier = "a",
         .message = "",
         .is_verbatim = true,
+        .needs_quorum = true,
         .remedy = "Restart it. If that fails, run `cairnctl member replace NAME`. Then wait."};
     make_healthy();
     assert_true(advice_contains(&condition, "run `cairnctl member replace m1`. Then wait."));
     members[0].leader = members[1].leader = members[2].leader = 0;
-    assert_true(advice_contains(&condition, "Restart it. Further steps need a quorum"));
+    assert_true(advice_contains(&condition, "The next step needs a quorum"));
     make_healthy();
     state.member_list_difference = "";
     members[1].has_status = members[2].has_status = false;
@@ -469,7 +474,7 @@ int main(void)
         cmocka_unit_test(old_patch_release_gets_an_upgrade_advice),
         cmocka_unit_test(certificates_clocks_and_plaintext_are_reported),
         cmocka_unit_test(latency_and_overload_are_reported),
-        cmocka_unit_test(corruption_is_reported),
+        cmocka_unit_test(consequences_are_folded),
         cmocka_unit_test(version_mismatches_are_reported),
         cmocka_unit_test(backup_findings_are_reported),
         cmocka_unit_test(member_conditions_are_reported),

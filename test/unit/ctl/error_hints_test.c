@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the explanations and hints for failed calls. The inputs are real connection errors.
+ * Tests of the explanations and hints for failed calls. test/e2e/doctor_test.py provokes real ones.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -13,63 +13,23 @@
 #include "base/err.h"
 #include "ctl/error_hints.h"
 
-#define DIAL "connection error: desc = \"transport: Error while dialing: dial tcp "
-#define HANDSHAKE "connection error: desc = \"transport: authentication handshake failed: "
-#define PREFACE "connection error: desc = \"error reading server preface: "
-
 static const struct {
-    const char *failure;
-    const char *text;
-    const char *hint;
+    int cause;
+    const char *reason, *text, *hint;
 } reasons[] = {
-    {DIAL "[::1]:2379: connection refused\"", "no server is listening (connection refused)",
-     "systemctl start"},
-    {DIAL "10.0.0.9:2379: no route to host\"", "the machine is unreachable (no route to host)",
-     "firewall"},
-    {DIAL "nowhere.invalid:2379: DNS lookup: no such host\"",
-     "cannot resolve the host name (DNS lookup: no such host)", "getent"},
-    {"nowhere: invalid argument", "invalid endpoint (nowhere: invalid argument)", "HOST:PORT"},
-    {HANDSHAKE "EOF\"", "the server does not use TLS (EOF)", "http://"},
-    {HANDSHAKE "read: connection reset by peer\"",
-     "the server does not use TLS (read: connection reset by peer)", "http://"},
-    {PREFACE "read: connection reset by peer\"",
-     "the server closed the connection and may require TLS (read: connection reset "
-     "by peer)",
+    {ERR_REFUSED, "", "no server is listening (connection refused)", "systemctl start"},
+    {ERR_NO_ROUTE, "", "the machine is unreachable (no route to host)", "firewall"},
+    {ERR_NO_HOST, "", "cannot resolve the host name (DNS lookup: no such host)", "getent"},
+    {ERR_INVALID, "", "invalid endpoint (invalid argument)", "HOST:PORT"},
+    {ERR_NOT_TLS, "EOF", "the server does not use TLS (EOF)", "http://"},
+    {ERR_NO_PREFACE, "EOF", "the server closed the connection and may require TLS (EOF)",
      "https://"},
-    {HANDSHAKE "tls: first record does not look like a TLS handshake\"",
-     "the server does not use TLS (tls: first record does not look like a TLS handshake)",
-     "http://"},
-    {PREFACE "EOF\"", "the server closed the connection and may require TLS (EOF)", "https://"},
-    {PREFACE "remote error: tls: certificate required\"",
-     "the server requires a client certificate (remote error: tls: certificate required)",
-     "--cert=FILE"},
-    {PREFACE "remote error: tls: unknown certificate authority\"",
-     "the server does not trust the client certificate (remote error: tls: unknown certificate "
-     "authority)",
-     "--cert=FILE"},
-    {HANDSHAKE "tls: failed to verify certificate: x509: certificate signed by unknown authority\"",
-     "the server's certificate is signed by an untrusted CA (x509: certificate signed by unknown "
-     "authority)",
-     "--cacert=FILE"},
-    {HANDSHAKE
-     "tls: failed to verify certificate: x509: certificate has expired or is not yet valid: "
-     "current time "
-     "2026-12-20T11:00:00Z is after 2026-12-19T11:00:00Z\"",
-     "the server's certificate has expired or is not yet valid (x509: certificate has expired or "
-     "is not yet valid: current "
-     "time "
-     "2026-12-20T11:00:00Z is after 2026-12-19T11:00:00Z)",
-     "Renew"},
-    {HANDSHAKE "tls: failed to verify certificate: x509: certificate is valid for a, not b\"",
-     "the server's certificate does not match the host name (x509: certificate is valid for a, not "
-     "b)",
-     "one of those names"},
-    {"", "no response (timed out)", "firewall"},
-    {HANDSHAKE "remote error: tls: no application protocol\"",
-     "the port does not serve gRPC and is probably a peer port (remote error: tls: no application "
-     "protocol)",
-     "client URL"},
-    {"something new", "something new", ""},
+    {ERR_OWN_CERT_MISSING, "x", "the server requires a client certificate (x)", "--cert=FILE"},
+    {ERR_CERT_NAME, "valid for connection refused",
+     "the server's certificate does not match the host name (valid for connection refused)",
+     "reissue"},
+    {ERR_TIMED_OUT, "", "no response (timed out)", "firewall"},
+    {ERR_MALFORMED, "something new", "something new", ""},
 };
 
 static void connection_errors_are_explained(void **state)
@@ -77,7 +37,8 @@ static void connection_errors_are_explained(void **state)
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(reasons); i++) {
         struct buf text = BUF_INIT, hint = BUF_INIT, want = BUF_INIT;
-        struct error_hint_endpoint e = {.addr = "h:1", .failure = reasons[i].failure};
+        struct error_hint_endpoint e = {
+            .addr = "h:1", .cause = reasons[i].cause, .reason = reasons[i].reason};
         error_hint_explain(
             &(struct error_hint_input){.endpoints = &e, .count = 1, .is_deadline = true}, &text,
             &hint);
@@ -94,9 +55,8 @@ static void several_endpoints_share_one_hint(void **state)
 {
     (void)state;
     struct buf text = BUF_INIT, hint = BUF_INIT;
-    const struct error_hint_endpoint e[] = {
-        {.addr = "a:1", .failure = DIAL "a:1: connection refused\""},
-        {.addr = "b:1", .failure = DIAL "b:1: connection refused\""}};
+    const struct error_hint_endpoint e[] = {{.addr = "a:1", .cause = ERR_REFUSED, .reason = ""},
+                                            {.addr = "b:1", .cause = ERR_REFUSED, .reason = ""}};
     error_hint_explain(&(struct error_hint_input){.endpoints = e, .count = 2}, &text, &hint);
     assert_string_equal(buf_cstr(&text), "cannot connect to any of the 2 endpoints");
     assert_non_null(strstr(buf_cstr(&hint),
@@ -120,7 +80,7 @@ static void default_peer_port_is_pointed_out(void **state)
 {
     (void)state;
     struct buf text = BUF_INIT, hint = BUF_INIT;
-    struct error_hint_endpoint e = {.addr = "a:2380", .failure = PREFACE "EOF\""};
+    struct error_hint_endpoint e = {.addr = "a:2380", .cause = ERR_NO_PREFACE, .reason = "EOF"};
     const struct error_hint_input t = {.endpoints = &e, .count = 1};
     error_hint_explain(&t, &text, &hint);
     assert_non_null(strstr(buf_cstr(&hint), "port 2379"));
@@ -136,7 +96,7 @@ static void server_errors_get_hints(void **state)
 {
     (void)state;
     struct buf text = BUF_INIT, hint = BUF_INIT;
-    const struct error_hint_endpoint e = {.addr = "a:1", .failure = "", .is_up = true};
+    const struct error_hint_endpoint e = {.addr = "a:1", .reason = "", .is_up = true};
     struct error_hint_input t = {.endpoints = &e, .count = 1, .err = ERR_RPC_PERMISSION_DENIED};
     error_hint_explain(&t, &text, &hint);
     assert_int_equal(text.len, 0);

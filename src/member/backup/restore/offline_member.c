@@ -120,11 +120,9 @@ static int read_received_snapshot(struct dir_reader *r)
 
 /* ---- WAL ---- */
 
-#define SEE_CORRUPT_DISK "See docs/how-to/disaster-recovery.md#if-the-surviving-disk-is-corrupt"
-
 static int report_wal_error(struct dir_reader *r, int err, const char *text)
 {
-    buf_printf(r->error, "cannot read the WAL in %s: %s. " SEE_CORRUPT_DISK, r->wal_dir,
+    buf_printf(r->error, "cannot read the WAL in %s: %s", r->wal_dir,
                text[0] != '\0' ? text : err_text(err));
     return err;
 }
@@ -273,7 +271,7 @@ static int read_all(struct dir_reader *r)
         buf_printf(r->error,
                    "the database has applied entry %" PRIu64
                    ", but the WAL in %s ends at entry %" PRIu64
-                   ": WAL files are missing or damaged. " SEE_CORRUPT_DISK,
+                   ": WAL files are missing or damaged",
                    s->index, r->wal_dir, s->last.index);
         err = ERR_CORRUPT;
     }
