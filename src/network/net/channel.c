@@ -241,11 +241,11 @@ static const char *down_reason(const struct net_channel *ch, int err)
     return is_reset ? "read: connection reset by peer" : err_text(err);
 }
 
-int net_channel_failure(const struct net_channel *ch, int err, struct buf *reason)
+int net_channel_failure(const struct net_channel *ch, int err, struct buf *error)
 {
     bool is_dropped =
         ch->transport.is_connected && !ch->is_up && (err == ERR_CLOSED || err == ERR_RESET);
-    buf_append_cstr(reason, down_reason(ch, err));
+    buf_append_cstr(error, down_reason(ch, err));
     return ch->transport.tls_err != 0 ? ch->transport.tls_err
            : !is_dropped              ? err
            : ch->is_ready             ? ERR_NO_PREFACE

@@ -51,7 +51,7 @@ struct net_channel_options {
 /* Starts connecting. If this returns an error, such as for an invalid address, no events follow. */
 int net_channel_open(const struct net_channel_options *opts, struct net_channel **out);
 /* For on_down with its `err`: returns the cause as an ERR_* code, and appends the innermost part of `text`. */
-int net_channel_failure(const struct net_channel *ch, int err, struct buf *reason);
+int net_channel_failure(const struct net_channel *ch, int err, struct buf *error);
 /* Closes and frees the channel, which may be NULL, without calling on_down. Open calls end with
  * UNAVAILABLE "grpc: the client connection is closing", at the latest when the current callback
  * returns.

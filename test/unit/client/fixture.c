@@ -133,9 +133,9 @@ void net_channel_destroy(struct net_channel *ch)
     ch->is_destroyed = true;
 }
 
-int net_channel_failure(const struct net_channel *ch, int err, struct buf *reason)
+int net_channel_failure(const struct net_channel *ch, int err, struct buf *error)
 {
-    (void)ch, (void)reason;
+    (void)ch, (void)error;
     return err;
 }
 
