@@ -86,8 +86,8 @@ static bool has_no_backoff(struct run *r)
 {
     for (unsigned i = 0; i < r->slot_count; i++) {
         const struct backup_agent *b = backup_of(&r->slots[i]);
-        if (b != NULL && (b->probe.is_failing || !b->probe.has_listed ||
-                          env_mono_ms(b->probe.env) < b->election.holdoff_until_ms)) {
+        if (b != NULL && (b->monitor.probe.is_failing || !b->monitor.probe.has_listed ||
+                          env_mono_ms(b->monitor.probe.env) < b->election.holdoff_until_ms)) {
             return false;
         }
     }

@@ -165,8 +165,8 @@ tests:
     input_series:
       - {series: 'cairn_backup_problems{job="cairn", instance="m1", problem="no-access", severity="warning"}', values: '1x20'}
       - {series: 'cairn_backup_problems{job="cairn", instance="m2", problem="no-access", severity="warning"}', values: '1x20'}
-      - {series: 'cairn_backup_problems{job="cairn", instance="m1", problem="log-stopped", severity="critical"}', values: '0x20'}
-      - {series: 'cairn_backup_problems{job="cairn", instance="m1", problem="no-response", severity="note"}', values: '1x20'}
+      - {series: 'cairn_backup_problems{job="cairn", instance="m1", problem="upload-failing", severity="critical"}', values: '0x20'}
+      - {series: 'cairn_backup_problems{job="cairn", instance="m1", problem="status-unknown", severity="note"}', values: '1x20'}
     promql_expr_test:
       - expr: count by (alertname, problem, severity) (ALERTS{alertstate="firing"})
         eval_time: 10m

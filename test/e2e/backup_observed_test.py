@@ -15,7 +15,8 @@ import bolt_file
 from backups import keys, put, quiet_second, repository, restore_error, restored, rfc3339, server, uploader, utl
 from bolt_file import db, forge
 from cairn_test import Skip, until
-from cluster import Cluster
+from cluster import Cluster, UnverifiedPeer
+from conditions import expect_condition
 from process_faults import clock_ahead
 
 VALUE = 'the value that was written'
@@ -29,7 +30,7 @@ def status(m):
     """Returns the member's JSON status. `is_green` reflects the exit status."""
     out, _, rc = m.ctl('backup', 'status', '-w', 'json', ok=False)
     found = json.loads(out) if out else {'findings': []}
-    return {**found, 'is_green': rc == 0, 'problems': {f['problem'] for f in found['findings']}}
+    return {**found, 'is_green': rc == 0, 'problems': {f['cause'] for f in found['findings']}}
 
 
 def until_green(m):
@@ -145,6 +146,23 @@ def test_an_invalid_segment_is_not_forgotten(t):
     assert keys(restored(t, url)) == ['a', 'b', 'c']
 
 
+def test_a_takeover_after_a_compaction_keeps_the_timeline(t):
+    """The uploader dies before the others have heard of its last segment, and no record is left to compare."""
+    path, url = repository(t)
+    c = cluster(t, url)
+    put(c, 'a')
+    old = uploader(c)
+    others = [m for m in c.members if m is not old]
+    for m in others:
+        until_green(m)
+    put(old, 'b')
+    old.kill()
+    until('a write', lambda: others[0].ctl('put', 'c', '1', ok=False)[2] == 0)
+    others[0].ctl('compact', '--physical', str(others[0].json('put', 'c', '2')['header']['revision']))
+    put(others[0], 'd')
+    assert len(list(path.glob('0*'))) == 1 and keys(restored(t, url)) == ['a', 'b', 'c', 'd']
+
+
 # ---- a base backup counts only if a majority agrees with its hash ----
 
 def change_value(m):
@@ -177,6 +195,24 @@ def test_a_base_backup_that_is_due_on_a_wrong_member(t, corrupt):
     until('a recovery point', lambda: (s := status(wrong)).get('confirmed_by') and s['problems'] <= {'not-configured', 'new-timeline'})
     assert 'matches a majority' in utl(t, 'check', url)[0]
     assert value(restored(t, url), 'k') == VALUE
+
+
+def test_an_outvoted_member_reports_it(t):
+    """Without peer extensions, as among etcd members, only the vote compares the data."""
+    path, url = repository(t)
+    c = Cluster(t)
+    c.members = [UnverifiedPeer(c, m.name, args=['--peer-auto-tls']) for m in c.members]
+    c.start()
+    c.ctl('put', 'k', VALUE)
+    c.assert_equal()
+    wrong = c.members[0]
+    wrong.stop()
+    change_value(wrong)
+    wrong.args += ['--backup-to', url, '--backup-interval', '1s']
+    wrong.start()
+    c.ctl('move-leader', wrong.name)
+    expect_condition(wrong, 'data_outvoted')
+    assert not bases(path)
 
 
 def test_a_disputed_member_starts_no_base_backup(t):
@@ -219,6 +255,8 @@ def test_uploads_of_a_diverged_member_are_distrusted(t, corrupt):
         [record] = path.glob('0*/log/distrust-*')
         err = restore_error(t, url, '--to', suspect)
         assert 'is not trusted' in err and record.name in err, err
+        _, err, rc = utl(t, 'log', url, 'b', ok=False)
+        assert rc != 0 and record.name in err, err
         record.unlink()
         assert keys(restored(t, url, '--to', suspect)) == ['a', 'b', 'k']
 

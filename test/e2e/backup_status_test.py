@@ -18,7 +18,7 @@ import pytest
 
 from backups import Writer, cluster, newest
 from cairn_test import HANG_S, until
-from cluster import Cluster, Member
+from cluster import Cluster, UnverifiedPeer
 from tiny_s3 import KEYS, TinyS3
 
 
@@ -30,7 +30,7 @@ def status(m):
 
 
 def problems(m):
-    return {(f['problem'], f['member']) for f in status(m)[1]['findings']}
+    return {(f['cause'], f['member']) for f in status(m)[1]['findings']}
 
 
 def outputs(m):
@@ -75,7 +75,7 @@ def test_a_body_limit_stops_only_base_backups(t):
     for name in [n for n in s3.objects if '/image/' in n]:  # the next start needs a new base backup
         del s3.objects[name]
     s.start()
-    expect_everywhere([s], {'base-failing', 'no-recovery-point'})
+    expect_everywhere([s], {'upload-failing', 'no-recovery-point'})
     report = status(s)[1]
     assert report['base_backup'] == 'warning' and any('413' in f['text'] for f in report['findings']), report
     assert len(re.findall(r'base backup upload is failing.*413', s.log())) == 1, s.log()[-3000:]
@@ -240,21 +240,13 @@ def test_verified_after_a_restart(t):
     until('a verification', lambda: 'checked' in status(c.members[0])[1])
 
 
-class UnverifiedPeer(Member):
-    """Peer TLS without client certificates: members do not share their backup status."""
-
-    @property
-    def peer_url(self):
-        return f'https://127.0.0.1:{self.peer_port}'
-
-
 def test_members_that_do_not_share_their_status(t):
     c, url = cluster(t, interval_s=3600)
     c.members = [UnverifiedPeer(c, m.name, args=['--peer-auto-tls']) for m in c.members]
     c.start()
     until('one uploader', lambda: status(c.members[0])[0] == 0)
     follower, other = (m for m in c.members if m is not c.leader())
-    assert re.search(r'problem="status-denied".*\} 2\n', follower.get('/metrics')[1])
+    assert re.search(r'problem="status-unknown",severity="note".*\} 2\n', follower.get('/metrics')[1])
     revision = c.json('put', 'a', '1')['header']['revision']
     follower.ctl('backup', 'wait', timeout=HANG_S)
     assert newest(t, url)[0][0] == revision

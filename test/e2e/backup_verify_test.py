@@ -2,6 +2,7 @@
 """Tests backup verification. An automatic trial restore must match the members' data, a corrupt object is detected,
 and a deleted base backup is replaced.
 """
+import json
 import pathlib
 import re
 import shutil
@@ -46,6 +47,20 @@ def test_automatic_verification_and_corrupt_segment(t):
     assert list(repository.glob('*/check/*-differs'))
 
 
+def test_the_next_status_shows_the_result_of_a_check(t):
+    c, url = cluster(t)
+    repository = pathlib.Path(url[len('file://'):])
+    c.start()
+    c.ctl('put', 'a', '1')
+    until('a result', lambda: list(repository.glob('*/check/*')), 2 * HANG_S)
+    until('green', lambda: c.ctl('backup', 'status', ok=False)[2] == 0)
+    [base] = repository.glob('*/image/*')
+    base.write_bytes(base.read_bytes()[:-9] + b'corrupted')
+    assert utl(t, 'check', url, ok=False)[2] == 1
+    out, _, rc = c.ctl('backup', 'status', '-w', 'json', ok=False)
+    assert rc != 0 and {'corrupt', 'no-recovery-point'} & {f['problem'] for f in json.loads(out)['findings']}, out
+
+
 def test_blocked_verification_is_repeated_when_the_cause_is_removed(t):
     repository = t.dir / 'store'
     s = t.server().start()
@@ -58,7 +73,7 @@ def test_blocked_verification_is_repeated_when_the_cause_is_removed(t):
     s.ctl('put', 'a', '1')
 
     def is_blocked():
-        return re.search(r'^cairn_backup_problems{problem="verification-blocked".*} 1$', s.get('/metrics')[1], re.M)
+        return re.search(r'^cairn_backup_problems{problem="unverified".*} 1$', s.get('/metrics')[1], re.M)
     s.until('the warning', is_blocked, 2 * HANG_S)
     obstacle.rmdir()
     s.until('a result', lambda: list(repository.glob('*/check/*-equal')) and not is_blocked(), 2 * HANG_S)

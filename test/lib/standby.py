@@ -320,4 +320,4 @@ def run_faults(standby, secs, seed):
 def backup_findings(standby):
     """Returns the names of the problems that `backup status` reports, and its exit status."""
     out, _, rc = standby.ctl('backup', 'status', '-w', 'json', ok=False)
-    return {f['problem'] for f in json.loads(out)['findings']}, rc
+    return {f['cause'] for f in json.loads(out)['findings']}, rc

@@ -266,34 +266,6 @@ static bool is_comparable(const struct hash_check *c, const struct hash_check_pe
     return false;
 }
 
-/* Returns the number of members, including the leader, that have `hash`. */
-static size_t count_with_hash(const struct hash_check *c, const bool *is_included, uint32_t hash)
-{
-    size_t n = c->hashes[c->hash_at].hash == hash ? 1 : 0;
-    for (size_t i = 0; i < c->peer_count; i++) {
-        n += is_included[i] && c->peers[i].hash.hash == hash ? 1 : 0;
-    }
-    return n;
-}
-
-/* Finds the hash that a majority of all members has, if any. */
-static bool find_majority(const struct hash_check *c, const bool *is_included, uint32_t *out)
-{
-    size_t quorum = (c->peer_count + 1) / 2 + 1;
-    uint32_t leader = c->hashes[c->hash_at].hash;
-    if (count_with_hash(c, is_included, leader) >= quorum) {
-        *out = leader;
-        return true;
-    }
-    for (size_t i = 0; i < c->peer_count; i++) {
-        if (is_included[i] && count_with_hash(c, is_included, c->peers[i].hash.hash) >= quorum) {
-            *out = c->peers[i].hash.hash;
-            return true;
-        }
-    }
-    return false;
-}
-
 static void log_minority(const struct hash_check *c, uint64_t id, uint32_t hash, bool has_quorum)
 {
     const struct member_hash *leader = &c->hashes[c->hash_at];
@@ -304,11 +276,11 @@ static void log_minority(const struct hash_check *c, uint64_t id, uint32_t hash,
               LOG_HEX("peer-ids", id), LOG_BOOL("quorum-exist", has_quorum));
 }
 
-static void raise_minority(struct hash_check *c, const bool *is_included)
+static void raise_minority(struct hash_check *c, const bool *is_included,
+                           const struct member_hash *majority)
 {
     const struct member_hash *leader = &c->hashes[c->hash_at];
-    uint32_t majority = 0;
-    bool has_quorum = find_majority(c, is_included, &majority);
+    bool has_quorum = majority != NULL;
     if (!has_quorum) {
         log_error("Detected compaction hash mismatch but cannot identify the corrupted members, so "
                   "intentionally set the memberID as 0",
@@ -317,13 +289,13 @@ static void raise_minority(struct hash_check *c, const bool *is_included)
                   LOG_U64("leader-hash", leader->hash));
         alarm(c, 0);
     }
-    if (has_quorum && leader->hash != majority) {
+    if (has_quorum && leader->hash != majority->hash) {
         log_minority(c, c->local_id, leader->hash, has_quorum);
         alarm(c, c->local_id);
     }
     for (size_t i = 0; i < c->peer_count; i++) {
         const struct hash_check_peer *p = &c->peers[i];
-        if (is_included[i] && (!has_quorum || p->hash.hash != majority)) {
+        if (is_included[i] && (!has_quorum || p->hash.hash != majority->hash)) {
             log_minority(c, p->id, p->hash.hash, has_quorum);
             if (has_quorum) {
                 alarm(c, p->id);
@@ -359,13 +331,18 @@ static void evaluate_compact(struct hash_check *c)
 {
     const struct member_hash *leader = &c->hashes[c->hash_at];
     bool is_included[HASH_CHECK_PEERS_MAX] = {0};
+    struct member_hash votes[HASH_CHECK_PEERS_MAX + 1] = {*leader};
+    bool differs = false;
     size_t checked = 0;
     for (size_t i = 0; i < c->peer_count; i++) {
         is_included[i] = is_comparable(c, &c->peers[i]);
-        checked += is_included[i] ? 1 : 0;
+        if (is_included[i]) {
+            votes[++checked] = c->peers[i].hash;
+            differs |= votes[checked].hash != leader->hash;
+        }
     }
-    if (count_with_hash(c, is_included, leader->hash) != checked + 1) {
-        raise_minority(c, is_included);
+    if (differs) {
+        raise_minority(c, is_included, member_hash_majority(votes, checked + 1, c->peer_count + 1));
         finish_compact(c, c->hash_at + 1);
     } else if (checked < c->peer_count) {
         next_hash(c, checked);

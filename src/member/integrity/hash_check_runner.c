@@ -7,16 +7,10 @@
 #include "base/log.h"
 #include "core/db_access.h"
 #include "integrity/hash_check.h"
+#include "service/peer_hashes.h"
 #include "wire/kv.h"
 
 enum checker_timer { CHECKER_PERIODIC, CHECKER_COMPACT, CHECKER_TIMERS };
-
-struct peer_request {
-    struct hash_check_runner *checker;
-    uint64_t id;
-    int64_t rev;
-    void *handle; /* NULL unless a request is in flight */
-};
 
 struct alarm_request {
     struct core_proposal proposal;
@@ -32,7 +26,7 @@ struct hash_check_runner {
         struct core_hash hash; /* HASH_CHECK_NEED_LOCAL */
         struct core_read read; /* HASH_CHECK_NEED_READ */
     };
-    struct peer_request requests[HASH_CHECK_PEERS_MAX];
+    struct peer_hashes hashes;
     struct env_timer timers[CHECKER_TIMERS];
     int64_t checked_rev; /* compaction hashes match up to this revision */
     bool is_due[CHECKER_TIMERS];
@@ -117,68 +111,32 @@ static void submit_to_core(struct hash_check_runner *c, enum core_kind kind)
     driver_submit(c->o.driver, &c->req);
 }
 
-static void on_peer_reply(void *user, const struct service_peer_response *r)
+static void on_peer_hash(struct peer_hashes *hashes, const struct peer_hash *p)
 {
-    struct peer_request *slot = user;
-    struct hash_check_runner *c = slot->checker;
-    struct member_hash h = {0};
-    slot->handle = NULL;
-    int err = r->err != 0 ? r->err : member_hash_response_parse(r->status, r->body, &h);
-    if (err != 0 && err != ERR_AGAIN) { /* ERR_AGAIN: the peer has no comparable hash yet */
-        const struct member *m = membership_find(core_members(c->core), slot->id);
+    struct hash_check_runner *c = container_of(hashes, struct hash_check_runner, hashes);
+    if (p->err != 0 && !p->has_no_live_key) {
+        const struct member *m = membership_find(core_members(c->core), p->id);
         bool has_url = m != NULL && m->peer_urls.count > 0;
         log_warn("failed hash kv request", LOG_HEX("local-member-id", core_member_id(c->core)),
-                 LOG_I64("requested-revision", slot->rev),
+                 LOG_I64("requested-revision", p->rev),
                  LOG_STR("remote-peer-endpoint", has_url ? m->peer_urls.items[0] : ""),
-                 LOG_HEX("remote-peer-id", slot->id), LOG_ERR(err));
+                 LOG_HEX("remote-peer-id", p->id), LOG_ERR(p->err));
     }
-    hash_check_on_peer(&c->check, slot->id, err, &h);
+    hash_check_on_peer(&c->check, p->id, p->err, &p->hash);
     step(c);
-}
-
-/* Returns false if the request cannot be sent. */
-static bool request_peer_hash(struct hash_check_runner *c, struct peer_request *slot,
-                              struct slice body)
-{
-    const struct service_peers *peers = c->o.peers;
-    const struct member *to = membership_find(core_members(c->core), slot->id);
-    if (peers == NULL || to == NULL) {
-        return false;
-    }
-    const struct service_peer_request q = {
-        .urls = &to->peer_urls,
-        .method = "GET",
-        .path = "/members/hashkv",
-        .body = body,
-        .timeout_ms = c->o.request_timeout_ms,
-        .accepts_any_status = true,
-    };
-    slot->handle = peers->send(peers->arg, &q, on_peer_reply, slot);
-    return slot->handle != NULL;
 }
 
 static void request_peer_hashes(struct hash_check_runner *c, int64_t rev)
 {
-    struct buf body = BUF_INIT;
-    bool is_sent[HASH_CHECK_PEERS_MAX];
-    member_hash_request_json(&body, rev);
-    size_t count = c->check.peer_count;
-    for (size_t i = 0; i < count; i++) {
-        c->requests[i] =
-            (struct peer_request){.checker = c, .id = c->check.peers[i].id, .rev = rev};
-        is_sent[i] = request_peer_hash(c, &c->requests[i], buf_slice(&body));
-    }
-    buf_deinit(&body);
-    bool is_none_sent = true;
-    for (size_t i = 0; i < count; i++) {
-        is_none_sent = is_none_sent && !is_sent[i];
-        if (!is_sent[i]) {
-            hash_check_on_peer(&c->check, c->requests[i].id, ERR_NOT_FOUND, NULL);
+    peer_hashes_reset(&c->hashes);
+    for (size_t i = 0; i < c->check.peer_count; i++) {
+        uint64_t id = c->check.peers[i].id;
+        if (!peer_hashes_request(&c->hashes, membership_find(core_members(c->core), id), rev,
+                                 c->o.request_timeout_ms)) {
+            hash_check_on_peer(&c->check, id, ERR_NOT_FOUND, NULL);
         }
     }
-    if (is_none_sent) {
-        step(c);
-    }
+    step(c);
 }
 
 static void check_end(struct hash_check_runner *c)
@@ -211,13 +169,8 @@ static void check_end(struct hash_check_runner *c)
 static void step(struct hash_check_runner *c)
 {
     int64_t rev = 0;
-    if (c->is_in_core) {
+    if (c->is_in_core || c->hashes.pending > 0) {
         return;
-    }
-    for (size_t i = 0; i < c->check.peer_count; i++) {
-        if (c->requests[i].handle != NULL) {
-            return;
-        }
     }
     switch (hash_check_step(&c->check, &rev)) {
     case HASH_CHECK_NEED_LOCAL: submit_to_core(c, CORE_HASH_KV); break;
@@ -232,7 +185,6 @@ static void step(struct hash_check_runner *c)
 static void check_begin(struct hash_check_runner *c, enum hash_check_kind kind)
 {
     c->is_busy = true;
-    memset(c->requests, 0, sizeof(c->requests));
     hash_check_begin(&c->check, kind, core_member_id(c->core), core_members(c->core));
     if (kind == HASH_CHECK_COMPACT) {
         struct mvcc_hash_value cached[MVCC_HASHES_MAX];
@@ -299,6 +251,7 @@ struct hash_check_runner *hash_check_runner_create(const struct hash_check_runne
 {
     struct hash_check_runner *c = mem_zalloc(sizeof(*c));
     c->o = *o;
+    c->hashes = (struct peer_hashes){.peers = o->peers, .on_hash = on_peer_hash};
     c->core = driver_core(o->driver);
     c->timers[CHECKER_PERIODIC].fire = on_periodic;
     c->timers[CHECKER_COMPACT].fire = on_compact;
@@ -326,12 +279,7 @@ void hash_check_runner_stop(struct hash_check_runner *c)
     for (int i = 0; i < CHECKER_TIMERS; i++) {
         exec_of(c)->ops->timer_stop(exec_of(c), &c->timers[i]);
     }
-    for (size_t i = 0; i < HASH_CHECK_PEERS_MAX; i++) {
-        if (c->requests[i].handle != NULL) {
-            c->o.peers->cancel(c->o.peers->arg, c->requests[i].handle);
-            c->requests[i].handle = NULL;
-        }
-    }
+    peer_hashes_reset(&c->hashes);
 }
 
 void hash_check_runner_run_initial(struct hash_check_runner *c,

@@ -148,6 +148,21 @@ int member_versions_parse(struct slice json, struct member_versions *out)
 
 /* ---- /members/hashkv ---- */
 
+const struct member_hash *member_hash_majority(const struct member_hash *hashes, size_t count,
+                                               size_t member_count)
+{
+    for (const struct member_hash *a = hashes; a < hashes + count; a++) {
+        size_t votes = 0;
+        for (const struct member_hash *b = a; b < hashes + count; b++) {
+            votes += a->compact_rev == b->compact_rev && a->hash == b->hash ? 1 : 0;
+        }
+        if (2 * votes > member_count) {
+            return a;
+        }
+    }
+    return NULL;
+}
+
 void member_hash_request_json(struct buf *out, int64_t rev)
 {
     if (rev == 0) {

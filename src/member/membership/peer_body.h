@@ -59,6 +59,10 @@ struct member_hash {
     bool depends_on_compaction; /* set for local hashes only: do not compare */
 };
 
+/* Returns one of `hashes`, all of one revision, that more than half of `member_count` members have, or NULL.
+ * That count includes members that did not respond. */
+const struct member_hash *member_hash_majority(const struct member_hash *hashes, size_t count,
+                                               size_t member_count);
 /* Appends the request for the hash at `rev` (0 = current). */
 void member_hash_request_json(struct buf *out, int64_t rev);
 /* Parses a response with HTTP status `status`.

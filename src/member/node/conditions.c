@@ -152,7 +152,7 @@ static void collect_backup(const struct node *n, struct condition_set *set)
     struct backup_agent_status *s = mem_alloc(sizeof(*s));
     if (backup_agent_evaluate(n->parts.backup, s) && s->status.severity >= BACKUP_WARNING) {
         condition_raise(set, CONDITION_BACKUP_PROBLEM, "%s",
-                        backup_problems[s->status.findings[0].id].summary);
+                        backup_causes[s->status.findings[0].id].summary);
     }
     mem_free(s);
 }
@@ -179,6 +179,9 @@ void node_conditions(void *arg, struct condition_set *set)
     collect_peers(n, set);
     collect_backup(n, set);
     condition_raise_if(set, CONDITION_DATA_DISPUTED, n->divergence.is_disputed);
+    condition_raise_if(set, CONDITION_DATA_OUTVOTED,
+                       backup_agent_is_outvoted(n->parts.backup) &&
+                           !core_is_diverged(driver_core(driver)));
     condition_raise_if(set, CONDITION_CPU_STARVED, driver_is_cpu_starved(driver));
     if (n->config.events->on_conditions != NULL) {
         n->config.events->on_conditions(n->config.arg, set);

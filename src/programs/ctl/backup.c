@@ -47,11 +47,11 @@ static void show_findings(const struct backup_status *s, enum backup_severity mi
                           struct buf *out)
 {
     for (size_t i = 0; i < s->count; i++) {
-        const struct backup_problem *p = &backup_problems[s->findings[i].id];
+        const struct backup_cause *p = &backup_causes[s->findings[i].id];
         if (p->severity >= min_severity) {
             buf_printf(out, "%-14s", backup_severity_name(p->severity));
             backup_finding_text(&s->findings[i], out);
-            buf_printf(out, p->advice[0] != '\0' ? "\n              %s\n" : "%s\n", p->advice);
+            buf_printf(out, "\n              %s\n", p->problem->advice);
         }
     }
 }
@@ -124,9 +124,9 @@ static void show_json_findings(const struct backup_status *s, struct buf *out)
     buf_append_cstr(out, ",\"findings\":[");
     for (size_t i = 0; i < s->count; i++) {
         const struct backup_finding *f = &s->findings[i];
-        const struct backup_problem *p = &backup_problems[f->id];
-        buf_printf(out, "%s{\"problem\":\"%s\",\"severity\":\"%s\",\"member\":", i > 0 ? "," : "",
-                   p->name, backup_severity_name(p->severity));
+        const struct backup_cause *p = &backup_causes[f->id];
+        buf_printf(out, "%s{\"problem\":\"%s\",\"cause\":\"%s\",\"severity\":\"%s\",\"member\":",
+                   i > 0 ? "," : "", p->problem->name, p->name, backup_severity_name(p->severity));
         json_put_go_string(out, f->member != NULL ? f->member->name : SLICE_NULL);
         buf_append_cstr(out, ",\"text\":");
         buf_clear(&text);
@@ -242,7 +242,7 @@ int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms)
         if (rc != 0) {
             return rc;
         }
-        if (backup_status_has_finding(s, BACKUP_PROBLEM_KEY_MISSING)) {
+        if (backup_status_has_finding(s, BACKUP_CAUSE_KEY_MISSING)) {
             return cli_fail(
                 &c->fail, CLI_RC_ERROR,
                 "the uploader has no authentication key, so a restore would reject its "

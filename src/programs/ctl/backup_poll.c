@@ -157,7 +157,7 @@ static void poll_directly(struct ctl_backup *b, struct backup_report *r, struct 
         use_own_report(buf_slice(&s->reply), r);
     } else if (lacks_status(b->c)) {
         r->problems = 0;
-        backup_report_add(r, BACKUP_PROBLEM_NOT_CONFIGURED, SLICE_NULL);
+        backup_report_add(r, BACKUP_CAUSE_NOT_CONFIGURED, SLICE_NULL);
     } else {
         source_close(s);
     }
@@ -178,7 +178,7 @@ int ctl_backup_poll(struct ctl_backup *b, bool with_revision, uint64_t requests)
         rc = ctl_bad_reply(b->c, ERR_MALFORMED);
     }
     for (size_t i = 1; rc == 0 && i < count; i++) {
-        if (backup_report_has(&b->reports[i], BACKUP_PROBLEM_STATUS_DENIED)) {
+        if (backup_report_has(&b->reports[i], BACKUP_CAUSE_STATUS_DENIED)) {
             poll_directly(b, &b->reports[i], buf_slice(&request));
         }
     }
@@ -189,18 +189,25 @@ int ctl_backup_poll(struct ctl_backup *b, bool with_revision, uint64_t requests)
     return rc;
 }
 
+/* A `backup check` may have stored its result just before this command began. */
+static bool is_outdated(const struct backup_report *r, uint64_t waited_ms)
+{
+    return r->interval_ms != 0 &&
+           (r->access_age_ms > waited_ms + FRESH_MS || r->results_age_ms > waited_ms);
+}
+
 /* Waits for a member that is known to fail only as long as a healthy check takes. */
 static bool has_results(const struct backup_status *s, uint64_t waited_ms)
 {
     for (size_t i = 0; i < s->report_count; i++) {
         const struct backup_report *r = &s->reports[i];
-        bool is_known = backup_report_has(r, BACKUP_PROBLEM_NO_ACCESS) && waited_ms > FRESH_MS;
-        if (r->interval_ms != 0 && r->access_age_ms > waited_ms + FRESH_MS && !is_known) {
+        bool is_known = backup_report_has(r, BACKUP_CAUSE_NO_ACCESS) && waited_ms > FRESH_MS;
+        if (is_outdated(r, waited_ms) && !is_known) {
             return false;
         }
     }
     /* The members may be about to find the next recovery point. */
-    return s->count == 0 || s->findings[0].id != BACKUP_PROBLEM_LOG_LATE || waited_ms > FRESH_MS;
+    return s->count == 0 || s->findings[0].id != BACKUP_CAUSE_LOG_LATE || waited_ms > FRESH_MS;
 }
 
 static void add_timeouts(struct ctl_backup *b, uint64_t waited_ms)
@@ -208,9 +215,8 @@ static void add_timeouts(struct ctl_backup *b, uint64_t waited_ms)
     size_t count = b->status.report_count;
     for (size_t i = 0; i < count; i++) {
         struct backup_report *r = &b->reports[i];
-        if (r->interval_ms != 0 && r->access_age_ms > waited_ms + FRESH_MS &&
-            !backup_report_has(r, BACKUP_PROBLEM_NO_ACCESS)) {
-            backup_report_add(r, BACKUP_PROBLEM_NO_ACCESS, SLICE_LIT("its access check timed out"));
+        if (is_outdated(r, waited_ms) && !backup_report_has(r, BACKUP_CAUSE_NO_ACCESS)) {
+            backup_report_add(r, BACKUP_CAUSE_NO_ACCESS, SLICE_LIT("its access check timed out"));
         }
     }
     backup_status_evaluate(b->reports, count, true, &b->status);

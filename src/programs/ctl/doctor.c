@@ -64,20 +64,21 @@ static void add_conditions(struct doctor_findings *f, const struct doctor_state 
 
 /* ---- causes and consequences ---- */
 
-#define OF_AN_ABSENCE "peer_unreachable no-response not-supported"
+#define OF_AN_ABSENCE "peer_unreachable status-unknown"
 #define OF_A_DELAY "member_lagging frequent_leader_changes"
 
 /* What a finding explains, the deepest cause first. Among equally severe findings, these come first. */
 static const struct {
     const char *cause, *consequences;
 } explanations[] = {
-    {"quorum_lost", "member_unreachable join_waiting no_leader packet_loss no-uploader log-stopped "
-                    "log-late backup_problem " OF_AN_ABSENCE " " OF_A_DELAY},
+    {"quorum_lost", "member_unreachable join_waiting no_leader packet_loss upload-failing "
+                    "backup_problem " OF_AN_ABSENCE " " OF_A_DELAY},
     {"data_files_lost", "no_leader member_lagging " OF_AN_ABSENCE},
     {"disk_full", OF_A_DELAY},
     {"disk_stalled", "disk_slow no_leader " OF_A_DELAY},
     {"alarm_nospace", "quota_nearly_full quota_usage_high"},
     {"corrupt_pages_unrepaired", "corrupt_pages_found"},
+    {"data_outvoted", "data-differs"},
     {"client_locked_out", ""},
     {"snapshot_slow", "member_unreachable packet_loss network_slow learner_catching_up "
                       "member_lagging " OF_AN_ABSENCE},
@@ -90,7 +91,7 @@ static const struct {
     {"log_blocked", ""},
     {"disk_slow", OF_A_DELAY},
     {"network_slow", OF_A_DELAY},
-    {"peer_unreachable", "no_leader no-response " OF_A_DELAY},
+    {"peer_unreachable", "no_leader status-unknown " OF_A_DELAY},
     {"joining", "learner"},
 };
 

@@ -566,16 +566,16 @@ static void add_backup_findings(struct doctor_collector *col, const struct backu
     struct doctor_check *rows = arena_zalloc(&col->c->cli->arena, (s->count + 1) * sizeof(*rows));
     struct buf text = BUF_INIT;
     for (size_t i = 0; i < s->count; i++) {
-        const struct backup_problem *p = &backup_problems[s->findings[i].id];
+        const struct backup_cause *p = &backup_causes[s->findings[i].id];
         buf_clear(&text);
         backup_finding_text(&s->findings[i], &text);
         rows[i] = (struct doctor_check){.name = "backup",
-                                        .identifier = p->name,
+                                        .identifier = p->problem->name,
                                         .severity = p->severity == BACKUP_CRITICAL ? DOCTOR_CRITICAL
                                                     : p->severity == BACKUP_WARNING ? DOCTOR_WARNING
                                                                                     : DOCTOR_NOTE,
                                         .message = ctl_cstr(col->c, buf_slice(&text)),
-                                        .remedy = p->advice,
+                                        .remedy = p->problem->advice,
                                         .is_verbatim = true};
     }
     buf_deinit(&text);

@@ -40,12 +40,23 @@ static int teardown(void **state)
 
 /* ---- repository probe ---- */
 
+static void probes_run(struct sim *sim, uint64_t ms)
+{
+    for (uint64_t at = 0; at < ms; at += 100) {
+        for (size_t i = 0; i < ARRAY_LEN(probes) && probes[i].store != NULL; i++) {
+            backup_probe_step(&probes[i]);
+        }
+        sim_advance_ms(sim, 100);
+    }
+}
+
 static struct backup_probe *probe_start(size_t i, uint64_t cluster_id)
 {
-    probes[i] = (struct backup_probe){.env = bed->env,
+    static const struct backup_trust no_keys;
+    probes[i] = (struct backup_probe){.trust = &no_keys,
+                                      .env = bed->env,
                                       .store = sim_bucket_open(bucket, bed->env, false),
                                       .cluster_id = cluster_id};
-    backup_probe_start(&probes[i]);
     return &probes[i];
 }
 
@@ -53,6 +64,7 @@ static void probe_stop(struct backup_probe *s)
 {
     backup_probe_stop(s);
     objstore_close(s->store);
+    s->store = NULL;
 }
 
 static void origin_put(struct backup_timeline timeline, struct backup_timeline parent)
@@ -72,14 +84,14 @@ static void probe_identifies_the_repository_and_detects_outages(void **state)
     (void)state;
     struct sim *sim = sim_of(bed->env);
     struct backup_probe *a = probe_start(0, 7), *b = probe_start(1, 7);
-    sim_advance_ms(sim, 1000);
+    probes_run(sim, 1000);
     assert_true(a->has_listed && a->repo_id != 0 && a->repo_id == b->repo_id);
-    assert_int_equal(backup_probe_own_timeline(a).timeline.number, 0);
+    assert_null(backup_probe_own_timeline(a));
     sim_bucket_cut(a->store, true); /* only this machine loses access */
-    sim_advance_ms(sim, BACKUP_PROBE_PERIOD_MS + BACKUP_PROBE_RETRY_MS + 1000);
+    probes_run(sim, BACKUP_PROBE_PERIOD_MS + BACKUP_PROBE_RETRY_MS + 1000);
     assert_true(a->is_failing && !b->is_failing);
     sim_bucket_cut(a->store, false);
-    sim_advance_ms(sim, 2 * BACKUP_PROBE_RETRY_MS + 1000);
+    probes_run(sim, 2 * BACKUP_PROBE_RETRY_MS + 1000);
     assert_false(a->is_failing);
     probe_stop(a);
     probe_stop(b);
@@ -93,16 +105,22 @@ static void probe_detects_a_superseded_timeline(void **state)
     origin_put(old, (struct backup_timeline){0});
     origin_put(own, old);
     struct backup_probe *s = probe_start(0, own.cluster_id);
-    sim_advance_ms(sim, 1000);
-    assert_int_equal(backup_probe_own_timeline(s).timeline.number, own.number);
+    probes_run(sim, 1000);
+    assert_int_equal(backup_probe_own_timeline(s)->timeline.number, own.number);
     assert_true(!s->is_superseded);
     origin_put(unrelated, (struct backup_timeline){0});
-    sim_advance_ms(sim, BACKUP_PROBE_PERIOD_MS + 1000);
+    probes_run(sim, BACKUP_PROBE_PERIOD_MS + 1000);
     assert_true(!s->is_superseded);
     assert_int_equal(s->logged_timeline, unrelated.number);
     origin_put(child, own);
-    sim_advance_ms(sim, BACKUP_PROBE_PERIOD_MS + 1000);
+    probes_run(sim, BACKUP_PROBE_PERIOD_MS + 1000);
     assert_true(s->is_superseded);
+    probe_stop(s);
+    const struct backup_trust with_key = {.key_count = 1}; /* makes the child a forgery */
+    s = probe_start(0, own.cluster_id);
+    s->trust = &with_key;
+    probes_run(sim, 1000);
+    assert_true(s->has_listed && !s->is_superseded);
     probe_stop(s);
 }
 
@@ -117,11 +135,11 @@ static void probe_reads_a_missing_origin_again(void **state)
     backup_timeline_path(&child, "other", name);
     assert_int_equal(bed_put(bed, name, "x"), 0);
     struct backup_probe *s = probe_start(0, own.cluster_id);
-    sim_advance_ms(sim, 1000);
-    assert_int_equal(s->lineage_count, 2);
+    probes_run(sim, 1000);
+    assert_int_equal(s->timeline_count, 2);
     assert_false(s->is_superseded);
     origin_put(child, own);
-    sim_advance_ms(sim, BACKUP_PROBE_PERIOD_MS + 1000);
+    probes_run(sim, BACKUP_PROBE_PERIOD_MS + 1000);
     assert_true(s->is_superseded);
     probe_stop(s);
 }
@@ -135,14 +153,14 @@ static void probe_caches_origins_until_the_repository_is_replaced(void **state)
     origin_put(own, (struct backup_timeline){0});
     origin_put(other, (struct backup_timeline){0});
     struct backup_probe *s = probe_start(0, own.cluster_id);
-    sim_advance_ms(sim, 1000);
+    probes_run(sim, 1000);
     backup_timeline_path(&other, BACKUP_ORIGIN_NAME, name);
     assert_int_equal(bed_remove(bed, name), 0);
     origin_put(other, own);
-    sim_advance_ms(sim, 2 * BACKUP_PROBE_PERIOD_MS + 1000);
+    probes_run(sim, 2 * BACKUP_PROBE_PERIOD_MS + 1000);
     assert_false(s->is_superseded);
     assert_int_equal(bed_remove(bed, BACKUP_ABOUT_NAME), 0);
-    sim_advance_ms(sim, BACKUP_PROBE_PERIOD_MS + 1000);
+    probes_run(sim, BACKUP_PROBE_PERIOD_MS + 1000);
     assert_int_equal(s->swaps, 1);
     assert_true(s->is_superseded);
     probe_stop(s);

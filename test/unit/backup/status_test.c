@@ -38,7 +38,7 @@ static void describe(const struct backup_status *s, struct buf *out)
 {
     for (size_t i = 0; i < s->count; i++) {
         const struct backup_finding *f = &s->findings[i];
-        buf_printf(out, "%s %d\n", backup_problems[f->id].name,
+        buf_printf(out, "%s %d\n", backup_causes[f->id].name,
                    f->member == NULL ? 0 : (int)f->member->state.member_id);
     }
 }
@@ -126,13 +126,13 @@ static void member_problems_become_findings(void **state)
     reports[0].state.repo_id = 3;
     reports[0].state.is_uploading = true; /* into its own repository */
     expect("other-repository 1\n", BACKUP_CRITICAL);
-    backup_report_add(&reports[0], BACKUP_PROBLEM_NO_RESPONSE, SLICE_NULL);
-    backup_report_add(&reports[2], BACKUP_PROBLEM_NO_ACCESS, SLICE_LIT("denied"));
+    backup_report_add(&reports[0], BACKUP_CAUSE_NO_RESPONSE, SLICE_NULL);
+    backup_report_add(&reports[2], BACKUP_CAUSE_NO_ACCESS, SLICE_LIT("denied"));
     expect("no-access 3\nno-response 1\n", BACKUP_WARNING);
     reports[1] = (struct backup_report){.state.member_id = 2};
-    backup_report_add(&reports[1], BACKUP_PROBLEM_STATUS_DENIED, SLICE_NULL);
+    backup_report_add(&reports[1], BACKUP_CAUSE_STATUS_DENIED, SLICE_NULL);
     backup_status_evaluate(reports, MEMBERS, true, &s);
-    assert_int_equal(s.findings[0].id, BACKUP_PROBLEM_NO_UPLOADER);
+    assert_int_equal(s.findings[0].id, BACKUP_CAUSE_NO_UPLOADER);
     expect("status-denied 2\n", BACKUP_NOTE);
 }
 
@@ -142,15 +142,15 @@ static void reports_of_other_versions_are_decoded(void **state)
     struct buf b = BUF_INIT, text = BUF_INIT;
     struct backup_report r;
     make_healthy();
-    backup_report_add(&reports[0], BACKUP_PROBLEM_NO_ACCESS, SLICE_LIT("a\033[2Jb"));
-    backup_finding_text(&(struct backup_finding){BACKUP_PROBLEM_NO_ACCESS, &reports[0]}, &text);
+    backup_report_add(&reports[0], BACKUP_CAUSE_NO_ACCESS, SLICE_LIT("a\033[2Jb"));
+    backup_finding_text(&(struct backup_finding){BACKUP_CAUSE_NO_ACCESS, &reports[0]}, &text);
     assert_string_equal(buf_cstr(&text), "m1: cannot use the backup repository: a [2Jb");
     buf_clear(&b);
     backup_report_encode(&reports[0], &b);
     ((char *)memmem(b.data, b.len, "no-access", 9))[8] =
         'X'; /* the problem's name is now "no-accesX" */
     assert_int_equal(backup_report_decode(buf_slice(&b), &r), 0);
-    assert_true(r.problems == UINT64_C(1) << BACKUP_PROBLEM_UNKNOWN);
+    assert_true(r.problems == UINT64_C(1) << BACKUP_CAUSE_UNKNOWN);
     assert_int_equal(backup_report_decode(slice_make(b.data, b.len - 1), &r), ERR_MALFORMED);
     buf_deinit(&b);
     buf_deinit(&text);
@@ -167,13 +167,13 @@ static void status_survives_invalid_utf8(void **state)
     int64_t revision;
     make_healthy();
     reports[0].url = SLICE_LIT("file:///\xff");
-    backup_report_add(&reports[0], BACKUP_PROBLEM_NO_ACCESS, SLICE_LIT("caf\xc3"));
+    backup_report_add(&reports[0], BACKUP_CAUSE_NO_ACCESS, SLICE_LIT("caf\xc3"));
     backup_status_evaluate(reports, MEMBERS, false, &s);
     backup_status_encode(&s, &wire);
     assert_int_equal(backup_status_decode(buf_slice(&wire), decoded, MEMBERS, &count, &revision),
                      0);
     assert_true(slice_equal(decoded[0].url, reports[0].url));
-    assert_true(slice_equal_cstr(decoded[0].details[BACKUP_PROBLEM_NO_ACCESS], "caf\xc3"));
+    assert_true(slice_equal_cstr(decoded[0].details[BACKUP_CAUSE_NO_ACCESS], "caf\xc3"));
     buf_deinit(&wire);
 }
 

@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "backup/repository/timeline.h"
 #include "backup/repository/timeline_origin.h"
 #include "backup/recovery/restored_cluster.h"
 #include "base/err.h"
@@ -57,21 +58,23 @@ static void ancestry_follows_parents(void **state)
     (void)state;
     /* 1 -> 2 (the same cluster was rolled back) -> 4 -> 5. 3 is unrelated. 6 and 7 are a forged
      * cycle. */
-    const struct backup_lineage all[] = {
-        {{1, 10}, {.revision = 0}},     {{2, 10}, {.parent = {1, 10}}},
-        {{3, 30}, {.revision = 0}},     {{4, 40}, {.parent = {2, 10}}},
-        {{5, 50}, {.parent = {4, 40}}}, {{6, 60}, {.parent = {7, 70}}},
-        {{7, 70}, {.parent = {6, 60}}},
+    const struct backup_timeline names[][2] = {
+        {{1, 10}, {0}},     {{2, 10}, {1, 10}}, {{3, 30}, {0}},     {{4, 40}, {2, 10}},
+        {{5, 50}, {4, 40}}, {{6, 60}, {7, 70}}, {{7, 70}, {6, 60}},
     };
+    struct backup_timeline_info all[ARRAY_LEN(names)];
+    for (size_t i = 0; i < ARRAY_LEN(all); i++) {
+        all[i] = (struct backup_timeline_info){
+            .timeline = names[i][0], .has_origin = true, .origin.parent = names[i][1]};
+    }
     static const char table[7][8] = {
         /* 'x': timeline i descends from timeline j */
-        "-------", "x------", "-------", "xx-----", "xx-x---", "------x", "-----x-",
+        "-------", "x------", "-------", "xx-----", "xx-x---", "-------", "-----x-",
     };
     for (size_t i = 0; i < ARRAY_LEN(all); i++) {
         for (size_t j = 0; j < ARRAY_LEN(all); j++) {
             if (i != j) {
-                bool got =
-                    backup_lineage_descends(all, ARRAY_LEN(all), all[i].timeline, all[j].timeline);
+                bool got = backup_timeline_descends(all, ARRAY_LEN(all), &all[i], &all[j]);
                 assert_int_equal(got, table[i][j] == 'x');
             }
         }

@@ -222,11 +222,11 @@ static bool is_same_base_backup(const char *a, const char *b)
 static void quorum_hash_needs_a_majority_of_all_members(void **state)
 {
     (void)state;
-    const struct backup_quorum_hash a = {10, 3, 7};
-    const struct backup_quorum_hash other = {10, 3, 8};
-    const struct backup_quorum_hash later = {10, 4, 7};
+    const struct member_hash a = {.compact_rev = 3, .hash = 7};
+    const struct member_hash other = {.compact_rev = 3, .hash = 8};
+    const struct member_hash later = {.compact_rev = 4, .hash = 7};
     const struct {
-        struct backup_quorum_hash reported[5];
+        struct member_hash reported[5];
         size_t count, members;
         bool want;
     } rows[] = {
@@ -237,11 +237,10 @@ static void quorum_hash_needs_a_majority_of_all_members(void **state)
         {{{0}}, 0, 1, false},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        struct backup_quorum_hash got;
-        bool has_quorum =
-            backup_quorum_hash_find(rows[i].reported, rows[i].count, rows[i].members, &got);
-        assert_int_equal(has_quorum, rows[i].want);
-        assert_true(!has_quorum || (got.hash == a.hash && got.compact_revision == 3));
+        const struct member_hash *got =
+            member_hash_majority(rows[i].reported, rows[i].count, rows[i].members);
+        assert_int_equal(got != NULL, rows[i].want);
+        assert_true(got == NULL || (got->hash == a.hash && got->compact_rev == 3));
     }
 }
 
@@ -327,7 +326,7 @@ static void no_piece_is_uploaded_without_a_majority(void **state)
     mf_wait_ms(&w->m, 2 * BACKUP_PROBE_PERIOD_MS);
     names_list(w, "image", &bases);
     assert_int_equal(bases.count, 0);
-    assert_int_equal(w->backup.probe.lineage_count, 0);
+    assert_int_equal(w->backup.monitor.probe.timeline_count, 0);
     backup_uploader_stats(w->backup.uploader, &st);
     assert_true(!st.has_point && strstr(st.base_error, "no majority") != NULL);
     world_close(w);
@@ -355,7 +354,7 @@ static void corrupt_segment_is_detected(void **state)
     write_some(w, 10);
     mf_wait_ms(&w->m, 2 * IDLE_MS);
     const struct sim_bucket_faults corrupting = {.corrupted = 1000};
-    backup_presence_check_stop(&w->backup.presence_check); /* it would start a new base backup */
+    backup_monitor_stop(&w->backup.monitor); /* it would start a new base backup */
     sim_bucket_faults_set(w->bucket, &corrupting);
     write_some(w, 10);
     mf_wait_ms(&w->m, IDLE_MS);
@@ -457,9 +456,9 @@ static void verification_result_with_a_future_time_is_ignored(void **state)
         backup_verify_record_name(&timeline, &results[i], name);
         sim_bucket_add_empty(w->bucket, name);
     }
-    backup_presence_check_refresh(&w->backup.presence_check);
+    backup_monitor_refresh(&w->backup.monitor, true);
     mf_wait_ms(&w->m, 3000);
-    assert_true(w->backup.presence_check.has_failed);
+    assert_true(w->backup.monitor.presence_check.has_failed);
     world_close(w);
 }
 

@@ -7,6 +7,8 @@
  */
 #include "backup/recovery/fetch_internal.h"
 
+#include <inttypes.h>
+
 #include "backup/repository/catalog.h"
 #include "base/err.h"
 #include "base/log.h"
@@ -258,4 +260,18 @@ int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_timeline time
     }
     *out = info.id;
     return 0;
+}
+
+int backup_fetch_distrusted(const struct backup_fetch *f, const struct backup_distrust *d,
+                            const char *what, int64_t revision, struct buf *error)
+{
+    char name[BACKUP_NAME_BYTES];
+    backup_distrust_name(d, name);
+    buf_printf(error,
+               "the %s revision %" PRId64 " is not trusted: member %" PRIx64
+               " uploaded it, and was then found to hold wrong "
+               "data. Restore a point before it, or after the next base backup. To accept data "
+               "that may be wrong, delete the object %s/%s",
+               what, revision, d->member_id, f->store->url, name);
+    return ERR_NOT_FOUND;
 }

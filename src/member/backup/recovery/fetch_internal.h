@@ -15,6 +15,9 @@ MUST_USE int backup_fetch_object(struct backup_fetch *f, const char *name, uint6
                                  struct backup_seal *out, struct buf *error);
 /* Decrypts call.bytes in place if it is encrypted.  Errors: those of cms_decrypt. */
 MUST_USE int backup_fetch_decrypt(struct backup_fetch *f, const char *name, struct buf *error);
+/* Explains that `d` covers the `what` revision `revision`, and returns ERR_NOT_FOUND. */
+MUST_USE int backup_fetch_distrusted(const struct backup_fetch *f, const struct backup_distrust *d,
+                                     const char *what, int64_t revision, struct buf *error);
 /* Uploads one object, without retries. Returns 0 or the repository's error. */
 MUST_USE int backup_fetch_put(struct backup_fetch *f, const char *name, struct slice bytes,
                               struct buf *error);

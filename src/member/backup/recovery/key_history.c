@@ -86,12 +86,18 @@ static int segment_read(struct history_scan *l, const struct backup_segment *seg
     return err;
 }
 
-static int segment_report(struct history_scan *l, const struct backup_segment *segment)
+static int segment_report(struct history_scan *l, const struct backup_list *list,
+                          const struct backup_segment *segment)
 {
     struct backup_header *header = mem_alloc(sizeof(*header));
     l->count = 0;
     arena_reset(&l->arena);
     int err = segment_read(l, segment, header);
+    const struct backup_distrust *d =
+        err != 0 ? NULL : backup_segment_distrust(list, header->member_id, segment, l->below - 1);
+    if (d != NULL) { /* also if it has no version of the key, because one may be missing */
+        err = backup_fetch_distrusted(l->f, d, "change log after", d->from, l->error);
+    }
     while (err == 0 && l->count > 0) {
         struct backup_key_version *v = &l->versions[--l->count];
         v->time_s = time_of(header, v->rev.main, segment->time_s);
@@ -131,8 +137,9 @@ static int interval_report(struct history_scan *l, struct backup_target t,
             break;
         }
         if (segment->from < segment->to && segment->from + 1 < l->below) {
-            err = segment->to + 1 < l->below && l->below != INT64_MAX ? gap_report(l, segment)
-                                                                      : segment_report(l, segment);
+            err = segment->to + 1 < l->below && l->below != INT64_MAX
+                      ? gap_report(l, segment)
+                      : segment_report(l, &list, segment);
         }
         if (err == 0 && l->f->on_progress != NULL) {
             l->f->on_progress(l->f->arg, list.segment_count - i + 1, list.segment_count);

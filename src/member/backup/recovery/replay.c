@@ -68,20 +68,6 @@ static int fail_disk(struct replay *r, int err, const char *what)
     return err;
 }
 
-/* Completes the error message, which names the object so far. */
-static int fail_distrusted(struct replay *r, const struct backup_distrust *d)
-{
-    char name[BACKUP_NAME_BYTES];
-    backup_distrust_name(d, name);
-    buf_printf(
-        r->error,
-        " is not trusted: member %" PRIx64 " uploaded it, and was then found to hold wrong "
-        "data. Restore a point before it, or after the next base backup. To accept data that "
-        "may be wrong, delete the object %s/%s",
-        d->member_id, r->f->store->url, name);
-    return ERR_NOT_FOUND;
-}
-
 static bool is_rejection(int err)
 {
     return err == ERR_CORRUPT || err == ERR_NOT_FOUND;
@@ -179,15 +165,9 @@ static int time_resolve(struct replay *r, const struct backup_list *l)
 static int base_trust_check(struct replay *r)
 {
     const struct backup_base *base = &r->plan.base;
-    for (size_t i = 0; i < r->list.distrust_count; i++) {
-        const struct backup_distrust *d = &r->list.distrusts[i];
-        if (d->member_id == r->header->member_id && base->revision >= d->from &&
-            backup_base_precedes(base, d)) {
-            buf_printf(r->error, "the base backup of revision %" PRId64, base->revision);
-            return fail_distrusted(r, d);
-        }
-    }
-    return 0;
+    const struct backup_distrust *d = backup_base_distrust(&r->list, r->header->member_id, base);
+    return d == NULL ? 0
+                     : backup_fetch_distrusted(r->f, d, "base backup of", base->revision, r->error);
 }
 
 static int pieces_join(struct replay *r, struct backup_base_join *j)
@@ -333,16 +313,13 @@ static int users_verify(const struct replay *r)
 static int segment_trust_check(struct replay *r, const struct backup_segment *segment,
                                int64_t reached)
 {
-    for (size_t i = 0; reached < r->plan.revision && i < r->list.distrust_count; i++) {
-        const struct backup_distrust *d = &r->list.distrusts[i];
-        if (d->member_id == r->header->member_id && segment->to > d->from && segment->to <= d->to &&
-            r->plan.revision > d->from) {
-            buf_printf(r->error, "the change log after revision %" PRId64,
-                       reached > d->from ? reached : d->from);
-            return fail_distrusted(r, d);
-        }
+    const struct backup_distrust *d =
+        backup_segment_distrust(&r->list, r->header->member_id, segment, r->plan.revision);
+    if (d == NULL || reached >= r->plan.revision) {
+        return 0;
     }
-    return 0;
+    return backup_fetch_distrusted(r->f, d, "change log after",
+                                   reached > d->from ? reached : d->from, r->error);
 }
 
 static int segment_apply(struct replay *r, struct backup_builder *b,

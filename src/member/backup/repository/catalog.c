@@ -51,6 +51,11 @@ static void timeline_next(struct backup_catalog *c)
 {
     ensure(c->next <= c->count);
     char name[BACKUP_NAME_BYTES];
+    while (c->next < c->count && c->next < c->known_count && c->known[c->next].has_origin &&
+           backup_timeline_is_same(c->known[c->next].timeline, c->timelines[c->next].timeline)) {
+        c->timelines[c->next] = c->known[c->next];
+        c->next++;
+    }
     if (c->call.err != 0 || c->next == c->count) {
         c->on_done(c);
         return;
@@ -86,6 +91,7 @@ static void on_directories(struct objstore_call *call)
 
 void backup_catalog_start(struct backup_catalog *c)
 {
+    ensure(c->known_count == 0 || c->is_origins_only);
     c->count = 0;
     c->next = 0;
     c->call.on_done = on_directories;

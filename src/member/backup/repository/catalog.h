@@ -20,6 +20,9 @@ struct backup_catalog {
     struct objstore *store;
     const struct backup_trust *trust; /* borrowed until on_done */
     bool is_origins_only;             /* revisions and times stay 0; saves two listings each */
+    /* With is_origins_only: an earlier result, or NULL. Origins are immutable, so valid ones are not read again. */
+    const struct backup_timeline_info *known;
+    size_t known_count;
     void (*on_done)(struct backup_catalog *c);
     void *arg;
     /* Out.  On failure see call.err and call.error.  call.timeout_ms may be set before the

@@ -69,13 +69,44 @@ static int distrust_add(struct backup_list *l, const struct backup_distrust *d)
     return err;
 }
 
+static bool base_precedes(const struct backup_base *base, const struct backup_distrust *d)
+{
+    return base->revision <= d->to && base->time_s <= d->time_s;
+}
+
+const struct backup_distrust *backup_base_distrust(const struct backup_list *l, uint64_t member_id,
+                                                   const struct backup_base *base)
+{
+    for (size_t i = 0; i < l->distrust_count; i++) {
+        const struct backup_distrust *d = &l->distrusts[i];
+        if (d->member_id == member_id && base->revision >= d->from && base_precedes(base, d)) {
+            return d;
+        }
+    }
+    return NULL;
+}
+
+const struct backup_distrust *backup_segment_distrust(const struct backup_list *l,
+                                                      uint64_t member_id,
+                                                      const struct backup_segment *segment,
+                                                      int64_t revision)
+{
+    for (size_t i = 0; i < l->distrust_count; i++) {
+        const struct backup_distrust *d = &l->distrusts[i];
+        if (d->member_id == member_id && segment->to > d->from && segment->to <= d->to &&
+            revision > d->from) {
+            return d;
+        }
+    }
+    return NULL;
+}
+
 bool backup_list_lacks_trusted_base(const struct backup_list *l, const struct backup_base *base,
                                     int64_t revision)
 {
     for (size_t i = 0; i < l->distrust_count; i++) {
         const struct backup_distrust *d = &l->distrusts[i];
-        if (backup_base_precedes(base, d) ||
-            (base->revision < d->to && base->revision < revision)) {
+        if (base_precedes(base, d) || (base->revision < d->to && base->revision < revision)) {
             return true;
         }
     }

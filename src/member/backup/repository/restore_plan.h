@@ -46,13 +46,14 @@ void backup_list_init(struct backup_list *l, struct backup_timeline timeline);
  * those of other timelines are skipped. Returns ERR_LIMIT beyond BACKUP_LIST_MAX of a kind. */
 MUST_USE int backup_list_add(struct backup_list *l, const char *name, uint64_t bytes);
 
-/* Returns true if `base` was taken before the distrust record was made. */
-static inline bool backup_base_precedes(const struct backup_base *base,
-                                        const struct backup_distrust *d)
-{
-    return base->revision <= d->to && base->time_s <= d->time_s;
-}
-
+/* Returns the distrust record that covers `base`, which `member_id` uploaded, or NULL. */
+const struct backup_distrust *backup_base_distrust(const struct backup_list *l, uint64_t member_id,
+                                                   const struct backup_base *base);
+/* The same for the records of `segment` up to `revision`. */
+const struct backup_distrust *backup_segment_distrust(const struct backup_list *l,
+                                                      uint64_t member_id,
+                                                      const struct backup_segment *segment,
+                                                      int64_t revision);
 /* Returns true if a member with wrong data may have uploaded `base`, or a segment between it and
  * `revision`. Names do not show the uploader. */
 bool backup_list_lacks_trusted_base(const struct backup_list *l, const struct backup_base *base,

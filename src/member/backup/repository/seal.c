@@ -30,6 +30,7 @@ enum field {
     F_BYTES_BEFORE,
     F_TAG, /* the checksum, then the HMAC if there is one */
     F_RECIPIENTS,
+    F_RUN,
     F_COUNT,
 };
 
@@ -211,6 +212,7 @@ static void seal_encode(const char *name, const struct backup_seal *s, size_t ta
     wire_append_u64(out, F_DIGEST, s->digest.value);
     wire_append_u64(out, F_BYTES_BEFORE, s->bytes_before);
     wire_append_u64(out, F_RECIPIENTS, s->recipients_id);
+    wire_append_u64(out, F_RUN, s->run_id);
     /* The tag is last: the caller finds it by the end of the seal. */
     wire_append_bytes(out, F_TAG, slice_make(placeholder, tag_len));
 }
@@ -243,6 +245,7 @@ static bool seal_decode(struct slice in, struct backup_seal *out, struct slice *
         .digest = {(int64_t)numbers[F_DIGEST_FROM], numbers[F_DIGEST]},
         .bytes_before = numbers[F_BYTES_BEFORE],
         .recipients_id = numbers[F_RECIPIENTS],
+        .run_id = numbers[F_RUN],
     };
     if (previous.len > 0) {
         memcpy(out->previous.name, previous.data, previous.len);

@@ -47,6 +47,9 @@ struct backup_seal {
     struct backup_digest digest; /* segments only */
     uint64_t bytes_before;       /* pieces only: stored size of all earlier pieces */
     uint64_t recipients_id;      /* cms_recipients_id */
+    /* Segments only: a random value that the running members share and keep only in memory, so
+     * that no disk rollback or restore can bring it back. 0: written by 0.3.0. */
+    uint64_t run_id;
     /* Results of backup_seal_attach and backup_seal_verify. */
     bool is_encrypted;
     uint64_t hash; /* the value for the next object's link */

@@ -197,28 +197,3 @@ int backup_origin_load(struct env_disk *disk, const char *data_dir, struct backu
     mem_free(path);
     return err;
 }
-
-/* ---- ancestry ---- */
-
-bool backup_lineage_descends(const struct backup_lineage *all, size_t count,
-                             struct backup_timeline timeline, struct backup_timeline from)
-{
-    /* bounded, because forged origins may form a cycle */
-    for (size_t steps = 0; steps <= count; steps++) {
-        if (timeline.cluster_id == from.cluster_id) {
-            return timeline.number > from.number;
-        }
-        size_t i = 0;
-        while (i < count && !backup_timeline_is_same(all[i].timeline, timeline)) {
-            i++;
-        }
-        if (i == count || all[i].origin.parent.number == 0) {
-            return false;
-        }
-        timeline = all[i].origin.parent;
-        if (backup_timeline_is_same(timeline, from)) {
-            return true;
-        }
-    }
-    return false;
-}

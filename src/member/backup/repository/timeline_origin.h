@@ -54,18 +54,4 @@ void backup_about_write(uint64_t repo_id, struct buf *out);
 /* Parses the `about` object. Fails, usually with ERR_MALFORMED, unless it has a nonzero ID. */
 MUST_USE int backup_about_parse(struct slice in, uint64_t *out_repo_id);
 
-/* ---- ancestry ---- */
-
-/* A timeline with its origin. */
-struct backup_lineage {
-    struct backup_timeline timeline;
-    struct backup_origin origin;
-    uint64_t id; /* backup_timeline_id; 0: unknown */
-};
-
-/* Returns true if `from` is an ancestor of `timeline` according to `all`. Two timelines with the
- * same cluster ID are ordered by their numbers. */
-bool backup_lineage_descends(const struct backup_lineage *all, size_t count,
-                             struct backup_timeline timeline, struct backup_timeline from);
-
 #endif

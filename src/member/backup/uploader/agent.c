@@ -29,7 +29,7 @@ static uint64_t upload_token(void *arg)
     /* A new token makes the uploader read the repository again, which it must after a swap. */
     return b->election.token == 0 || core_is_diverged(core_of(arg))
                ? 0
-               : b->election.token + ((uint64_t)b->probe.swaps << 32);
+               : b->election.token + ((uint64_t)b->monitor.probe.swaps << 32);
 }
 
 static struct mvcc_store *store(void *arg)
@@ -130,7 +130,7 @@ static void find_origin(const struct backup_agent *b, struct backup_origin *out)
 static void on_swap(void *arg)
 {
     struct backup_agent *b = arg;
-    backup_observer_follow(&b->observer, (struct backup_timeline){0}, 0, 0);
+    backup_observer_follow(&b->monitor.observer, (struct backup_timeline){0}, 0, 0);
 }
 
 static bool compare_hash(void *arg, int64_t revision)
@@ -156,6 +156,27 @@ static void on_verification_due(void *arg, const struct backup_uploader_position
         backup_timeline_path(&position->timeline, id, name);
         b->options.on_verifiable(b->options.arg, name);
     }
+}
+
+static void monitor_init(struct backup_agent *b)
+{
+    struct backup_monitor *m = &b->monitor;
+    m->probe = (struct backup_probe){.env = b->repo.env,
+                                     .store = b->store,
+                                     .trust = &b->repo.trust,
+                                     .cluster_id = core_cluster_id(core_of(b)),
+                                     .on_swap = on_swap,
+                                     .arg = b};
+    m->observer = (struct backup_observer){.repo = &b->repo,
+                                           .uploader = b->uploader,
+                                           .distrust = &b->distrust,
+                                           .interval_ms = b->options.interval_ms};
+    m->presence_check = (struct backup_presence_check){.repo = &b->repo,
+                                                       .uploader = b->uploader,
+                                                       .probe = &m->probe,
+                                                       .observer = &m->observer,
+                                                       .on_verification_due = on_verification_due,
+                                                       .arg = b};
 }
 
 void backup_agent_init(struct backup_agent *b, struct objstore *to)
@@ -190,8 +211,6 @@ void backup_agent_init(struct backup_agent *b, struct objstore *to)
     };
     find_origin(b, &o.origin);
     b->uploader = backup_uploader_create(&o);
-    b->probe = (struct backup_probe){
-        .env = o.env, .store = to, .cluster_id = o.cluster_id, .on_swap = on_swap, .arg = b};
     b->prune = (struct backup_prune){.repo = &b->repo,
                                      .retention = b->options.retention,
                                      .requires_encryption = b->recipients != NULL};
@@ -199,24 +218,19 @@ void backup_agent_init(struct backup_agent *b, struct objstore *to)
                                           .recipients_id = cms_recipients_id(b->recipients),
                                           .auth_key_id = backup_trust_key_id(&b->trust),
                                           .uploader = b->uploader,
-                                          .probe = &b->probe,
-                                          .presence_check = &b->presence_check,
-                                          .observer = &b->observer,
-                                          .quorum_check = &b->quorum_check,
-                                          .upstream = b->options.upstream,
+                                          .monitor = &b->monitor,
+                                          .distrust = &b->distrust,
                                           .tls = b->options.tls,
                                           .pool = b->options.pool};
-    b->observer = (struct backup_observer){
-        .repo = &b->repo, .uploader = b->uploader, .interval_ms = o.interval_ms};
-    b->presence_check = (struct backup_presence_check){.repo = &b->repo,
-                                                       .uploader = b->uploader,
-                                                       .probe = &b->probe,
-                                                       .observer = &b->observer,
-                                                       .on_verification_due = on_verification_due,
-                                                       .arg = b};
+    b->distrust = (struct distrust){.core = driver_core(driver),
+                                    .repo = &b->repo,
+                                    .uploader = b->uploader,
+                                    .quorum_check = &b->quorum_check,
+                                    .upstream = b->options.upstream};
+    monitor_init(b);
     b->quorum_check = (struct quorum_check){.driver = driver,
                                             .uploader = b->uploader,
-                                            .peers = b->options.peers,
+                                            .hashes.peers = b->options.peers,
                                             .timeout_ms = b->options.request_timeout_ms};
 }
 
@@ -286,11 +300,9 @@ int backup_agent_open(const struct backup_agent_options *o, struct backup_agent 
 void backup_agent_start(struct backup_agent *b)
 {
     if (b->uploader != NULL) {
-        backup_probe_start(&b->probe);
+        backup_monitor_start(&b->monitor);
         agent_election_start(&b->election);
         backup_uploader_start(b->uploader);
-        backup_presence_check_start(&b->presence_check);
-        backup_observer_start(&b->observer);
     }
 }
 
@@ -320,7 +332,7 @@ static void on_drained(void *arg)
 static void on_uploader_stopped(void *arg)
 {
     struct backup_agent *b = arg;
-    ensure(!b->prune.is_busy && !b->presence_check.is_busy && !b->probe.is_busy);
+    ensure(!b->prune.is_busy && !b->monitor.presence_check.is_busy && !b->monitor.probe.is_busy);
     backup_repo_drain(&b->repo, on_drained, b);
 }
 
@@ -329,10 +341,9 @@ void backup_agent_stop(struct backup_agent *b, void (*on_stopped)(void *arg), vo
     if (b->uploader != NULL) {
         ensure(b->is_draining);
         agent_election_stop(&b->election);
-        backup_probe_stop(&b->probe);
-        backup_observer_stop(&b->observer);
+        backup_monitor_stop(&b->monitor);
+        distrust_stop(&b->distrust);
         backup_prune_stop(&b->prune);
-        backup_presence_check_stop(&b->presence_check);
         b->on_stopped = on_stopped;
         b->stopped_arg = arg;
         backup_uploader_stop(b->uploader, on_uploader_stopped, b);
@@ -378,16 +389,16 @@ void backup_agent_collect(const struct backup_agent *b, struct metrics *m)
         enum metric_id id;
         double value;
     } all[] = {
-        {METRIC_BACKUP_CHECK_FAILED, b->presence_check.has_failed},
-        {METRIC_BACKUP_CHECKED_TIMESTAMP_SECONDS, (double)b->presence_check.equal_s},
+        {METRIC_BACKUP_CHECK_FAILED, b->monitor.presence_check.has_failed},
+        {METRIC_BACKUP_CHECKED_TIMESTAMP_SECONDS, (double)b->monitor.presence_check.equal_s},
         {METRIC_BACKUP_FAILURES_TOTAL, (double)st.failures},
         {METRIC_BACKUP_GAPS_TOTAL, (double)st.gaps},
         {METRIC_BACKUP_BASE_TIMESTAMP_SECONDS, (double)st.base_s},
-        {METRIC_BACKUP_INTACT_TIMESTAMP_SECONDS, (double)b->presence_check.intact_s},
+        {METRIC_BACKUP_INTACT_TIMESTAMP_SECONDS, (double)b->monitor.presence_check.intact_s},
         {METRIC_BACKUP_IS_UPLOADER, st.is_uploading},
         {METRIC_BACKUP_OBJECTS_TOTAL, (double)st.objects},
         {METRIC_BACKUP_SENT_BYTES_TOTAL, (double)st.bytes},
-        {METRIC_BACKUP_SUPERSEDED, b->probe.is_superseded},
+        {METRIC_BACKUP_SUPERSEDED, b->monitor.probe.is_superseded},
     };
     for (size_t i = 0; i < ARRAY_LEN(all); i++) {
         metric_set(metrics_with(m, all[i].id, labels), all[i].value);

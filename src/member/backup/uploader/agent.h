@@ -92,6 +92,8 @@ void backup_agent_collect(const struct backup_agent *b, struct metrics *m);
 uint32_t backup_agent_timeline(const struct backup_agent *b);
 /* Returns true if this member holds wrong data, and the repository does not record that yet. */
 bool backup_agent_needs_distrust(const struct backup_agent *b);
+/* Returns true once a majority had another HashKV than this member in two votes in a row. */
+bool backup_agent_is_outvoted(const struct backup_agent *b);
 /* Returns the TLS context for the repository, which the agent owns, or NULL if there is none. */
 struct tls_context *backup_agent_tls_context(const struct backup_agent *b);
 

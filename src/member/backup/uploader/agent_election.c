@@ -39,29 +39,13 @@ static uint64_t now_ms(const struct agent_election *e)
 
 /* ---- this member's state ---- */
 
-static int64_t trusted_rev(const struct agent_election *e)
-{
-    return e->upstream != NULL ? e->upstream->trusted_rev(e->upstream->arg)
-                               : core_agreed_rev(core_of(e));
-}
-
-static bool has_wrong_data(const struct agent_election *e)
-{
-    return core_is_diverged(core_of(e)) || e->quorum_check->is_outvoted ||
-           (e->upstream != NULL && trusted_rev(e) != INT64_MAX);
-}
-
-bool agent_election_needs_distrust(const struct agent_election *e)
-{
-    return has_wrong_data(e) && (!e->had_wrong_data || e->observer->is_distrust_pending);
-}
-
 static bool is_healthy(const struct agent_election *e)
 {
     struct core *core = core_of(e);
     struct core_status st;
     core_status(core, &st);
-    return st.leader != 0 && !e->is_resigning && !core_is_learner(core) && !has_wrong_data(e) &&
+    return st.leader != 0 && !e->is_resigning && !core_is_learner(core) &&
+           !distrust_has_wrong_data(e->distrust) &&
            !apply_has_alarm(core_apply(core), SCHEMA_ALARM_CORRUPT);
 }
 
@@ -85,15 +69,15 @@ void agent_election_state(const struct agent_election *e, struct backup_member_s
     bool is_broken = st.is_uploading && st.failing_ms >= FAILING_MIN_MS;
     *out = (struct backup_member_state){
         .member_id = core_member_id(core),
-        .repo_id = e->probe->repo_id,
+        .repo_id = e->monitor->probe.repo_id,
         .is_eligible = st.is_current && is_healthy(e) && !lacks_encryption(e),
-        .is_failing = e->probe->is_failing || is_broken || now_ms(e) < e->holdoff_until_ms,
+        .is_failing = e->monitor->probe.is_failing || is_broken || now_ms(e) < e->holdoff_until_ms,
         .is_uploading = st.is_uploading,
         .is_leader = core_is_leader(core),
-        .timeline = e->observer->timeline.number,
-        .revision = e->observer->revision,
+        .timeline = e->monitor->observer.timeline.number,
+        .revision = e->monitor->observer.revision,
         .history_rev = history < 0 ? 0 : history,
-        .point_s = e->observer->time_s,
+        .point_s = e->monitor->observer.time_s,
         .lag_ms = st.lag_ms,
         .has_point = st.is_uploading && st.has_point,
         .pieces = st.pieces,
@@ -102,12 +86,13 @@ void agent_election_state(const struct agent_election *e, struct backup_member_s
         .recipients_id = e->recipients_id,
         .timeline_id = st.known_id,
         .timeline_revision = st.known_revision,
+        .run_id = st.run_id,
     };
     if (st.is_uploading && st.has_point) {
         out->timeline = st.timeline;
         out->revision = st.revision;
         out->point_s = st.point_s;
-        out->verification = e->presence_check->newest;
+        out->verification = e->monitor->presence_check.newest;
     }
 }
 
@@ -150,6 +135,9 @@ size_t agent_election_reports(const struct agent_election *e, struct backup_repo
             r->state.lag_ms = add_saturating(r->state.lag_ms, now_ms(e) - p->response_ms);
             r->observed.lag_ms = add_saturating(r->observed.lag_ms, now_ms(e) - p->response_ms);
             r->access_age_ms = add_saturating(r->access_age_ms, now_ms(e) - p->response_ms);
+            if (r->results_age_ms != 0) {
+                r->results_age_ms = add_saturating(r->results_age_ms, now_ms(e) - p->response_ms);
+            }
         } else {
             *r = (struct backup_report){.state.member_id = p->id};
             backup_report_add(r, p->missing_reason, SLICE_NULL);
@@ -168,13 +156,13 @@ static bool is_elected(const struct agent_election *e)
             return false; /* that peer may be uploading */
         }
         if (e->peers[i].is_forbidden) {
-            return core_is_leader(core_of(e)) && !has_wrong_data(e);
+            return core_is_leader(core_of(e)) && !distrust_has_wrong_data(e->distrust);
         }
     }
-    if (e->token == 0 && e->observer->is_distrust_pending) {
+    if (e->token == 0 && e->distrust->is_pending) {
         return false; /* the record explains why the timeline may differ from this member */
     }
-    bool has_probed = e->probe->repo_id != 0 || e->probe->is_failing;
+    bool has_probed = e->monitor->probe.repo_id != 0 || e->monitor->probe.is_failing;
     size_t n = collect_states(e, states);
     return has_probed && backup_elect_uploader(states, n) == 0;
 }
@@ -192,7 +180,7 @@ static void update_holdoff(struct agent_election *e)
             e->holdoff_ms = e->holdoff_ms == 0 ? HOLDOFF_FIRST_MS : 2 * e->holdoff_ms;
             e->holdoff_ms = e->holdoff_ms < HOLDOFF_MAX_MS ? e->holdoff_ms : HOLDOFF_MAX_MS;
             e->holdoff_until_ms = now_ms(e) + e->holdoff_ms;
-            backup_probe_trigger(e->probe);
+            e->monitor->probe.due_ms = 0;
         }
     } else if (st.failing_ms == 0 && st.has_point) {
         e->holdoff_ms = 0;
@@ -210,12 +198,14 @@ void agent_election_follow(struct agent_election *e)
             uploader = &states[i];
         }
     }
-    const struct backup_lineage own = backup_probe_own_timeline(e->probe);
+    const struct backup_timeline_info *own = backup_probe_own_timeline(&e->monitor->probe);
     if (uploader != NULL) {
-        const struct backup_timeline timeline = {uploader->timeline, e->probe->cluster_id};
-        backup_observer_follow(e->observer, timeline, uploader->timeline_id, uploader->point_s);
-    } else if (own.timeline.number > e->observer->timeline.number && own.id != 0) {
-        backup_observer_follow(e->observer, own.timeline, own.id, 0);
+        const struct backup_timeline timeline = {uploader->timeline, e->monitor->probe.cluster_id};
+        backup_observer_follow(&e->monitor->observer, timeline, uploader->timeline_id,
+                               uploader->point_s);
+    } else if (own != NULL && own->has_origin &&
+               own->timeline.number > e->monitor->observer.timeline.number) {
+        backup_observer_follow(&e->monitor->observer, own->timeline, own->id, 0);
     }
 }
 
@@ -236,26 +226,26 @@ static void decide(struct agent_election *e)
 
 static void compare_repository(struct agent_election *e, struct election_peer *p)
 {
-    bool has_other_repo =
-        p->state.repo_id != 0 && e->probe->repo_id != 0 && p->state.repo_id != e->probe->repo_id;
+    bool has_other_repo = p->state.repo_id != 0 && e->monitor->probe.repo_id != 0 &&
+                          p->state.repo_id != e->monitor->probe.repo_id;
     if (has_other_repo && !p->has_other_repo) {
         log_error(
             "another member uses a different backup repository; each member uploads a separate "
             "backup. Give all members the same bucket or network file system in --backup-to",
-            LOG_STR("repository", e->probe->store->url), LOG_HEX("remote-peer-id", p->id));
+            LOG_STR("repository", e->monitor->probe.store->url), LOG_HEX("remote-peer-id", p->id));
     }
     p->has_other_repo = has_other_repo;
 }
 
-static enum backup_problem_id missing_reason_of(const struct net_response *a)
+static enum backup_cause_id missing_reason_of(const struct net_response *a)
 {
     if (a->status != 403 && a->status != 404) {
-        return BACKUP_PROBLEM_NO_RESPONSE;
+        return BACKUP_CAUSE_NO_RESPONSE;
     }
-    return a->status == 403 ? BACKUP_PROBLEM_STATUS_DENIED
+    return a->status == 403 ? BACKUP_CAUSE_STATUS_DENIED
            : slice_has_prefix(a->body, SLICE_LIT(ELECTION_NOT_CONFIGURED))
-               ? BACKUP_PROBLEM_NOT_CONFIGURED
-               : BACKUP_PROBLEM_NOT_SUPPORTED;
+               ? BACKUP_CAUSE_NOT_CONFIGURED
+               : BACKUP_CAUSE_NOT_SUPPORTED;
 }
 
 static void count_miss(struct election_peer *p)
@@ -265,7 +255,7 @@ static void count_miss(struct election_peer *p)
         p->was_polled = true;
         p->is_forbidden = false;
         p->has_state = false;
-        p->missing_reason = BACKUP_PROBLEM_NO_RESPONSE;
+        p->missing_reason = BACKUP_CAUSE_NO_RESPONSE;
     }
 }
 
@@ -294,11 +284,11 @@ static void on_response(void *arg, const struct net_response *a)
         compare_repository(e, p);
         if (!p->has_other_repo) {
             backup_uploader_learn_timeline(e->uploader, p->state.timeline_id,
-                                           p->state.timeline_revision, p->state.has_point);
+                                           p->state.timeline_revision, p->state.run_id,
+                                           p->state.has_point);
         }
-        const struct backup_distrust d = {.member_id = p->id};
         p->was_distrusted = report.needs_distrust && !p->has_other_repo &&
-                            (p->was_distrusted || backup_observer_distrust(e->observer, &d));
+                            (p->was_distrusted || distrust_member(e->distrust, p->id));
     } else {
         p->has_state = false;
         p->missing_reason = missing_reason_of(a);
@@ -365,8 +355,7 @@ static struct election_peer peer_known(struct agent_election *e, struct election
             return known;
         }
     }
-    return (struct election_peer){
-        .owner = e, .id = id, .missing_reason = BACKUP_PROBLEM_NO_RESPONSE};
+    return (struct election_peer){.owner = e, .id = id, .missing_reason = BACKUP_CAUSE_NO_RESPONSE};
 }
 
 /* Rebuilds the peer list from the membership, and keeps the state of known peers. */
@@ -415,57 +404,19 @@ static void poll_peers(struct agent_election *e)
 
 /* ---- lifecycle ---- */
 
-/* Only the process that found the divergence knows when the member last agreed. The bounds from the
- * uploader cover a request that is still in flight. */
-static struct backup_distrust own_distrust(const struct agent_election *e,
-                                           const struct backup_uploader_stats *st)
+static bool has_no_timeline(const struct agent_election *e)
 {
-    struct core *core = core_of(e);
-    struct backup_distrust d = {.member_id = core_member_id(core),
-                                .from = has_wrong_data(e) ? trusted_rev(e) : 0};
-    if (st->objects > 0) {
-        d.timeline = (struct backup_timeline){st->timeline, core_cluster_id(core)};
-        d.to = core_rev(core);
-        d.time_s = st->now_s + 1;
-    }
-    return d;
-}
-
-/* The end of a dispute does not show who was wrong, so its record names no member. */
-static void distrust_update(struct agent_election *e)
-{
-    struct backup_observer *o = e->observer;
-    struct backup_uploader_stats st;
-    if (o->timeline.number == 0 && e->probe->has_listed && !e->probe->is_failing &&
-        backup_probe_own_timeline(e->probe).id == 0 && o->distrust.timeline.number == 0) {
-        o->is_distrust_pending = false; /* nothing has been uploaded */
-    }
-    if (e->is_own_distrust && !o->is_distrust_pending) {
-        backup_uploader_set_needs_distrust(e->uploader, false);
-        e->is_own_distrust = false;
-    }
-    e->had_wrong_data &= e->upstream == NULL || has_wrong_data(e); /* a verification can clear it */
-    if (has_wrong_data(e) && !e->had_wrong_data) {
-        backup_uploader_set_needs_distrust(e->uploader, true);
-        e->had_wrong_data = true;
-        e->is_own_distrust = false;
-    }
-    backup_uploader_stats(e->uploader, &st);
-    if (st.needs_distrust && !e->is_own_distrust) {
-        const struct backup_distrust d = own_distrust(e, &st);
-        e->is_own_distrust = backup_observer_distrust(o, &d);
-    } else if (e->was_disputed && !core_is_disputed(core_of(e))) {
-        e->was_disputed =
-            !has_wrong_data(e) && !backup_observer_distrust(o, &(struct backup_distrust){0});
-    }
-    e->was_disputed = e->was_disputed || core_is_disputed(core_of(e));
+    const struct backup_monitor *m = e->monitor;
+    const struct backup_timeline_info *own = backup_probe_own_timeline(&m->probe);
+    return m->observer.timeline.number == 0 && m->probe.has_listed && !m->probe.is_failing &&
+           (own == NULL || !own->has_origin);
 }
 
 static void on_timer(struct env_timer *timer)
 {
     struct agent_election *e = container_of(timer, struct agent_election, timer);
     struct env_exec *exec = driver_env(e->driver)->exec;
-    distrust_update(e);
+    distrust_update(e->distrust, has_no_timeline(e));
     poll_peers(e);
     decide(e);
     exec->ops->timer_start(exec, timer, POLL_INTERVAL_MS);
@@ -482,7 +433,7 @@ void agent_election_start(struct agent_election *e)
 void agent_election_resign(struct agent_election *e)
 {
     e->is_resigning = true;
-    distrust_update(e);
+    distrust_update(e->distrust, has_no_timeline(e));
 }
 
 void agent_election_stop(struct agent_election *e)

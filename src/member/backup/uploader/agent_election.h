@@ -10,9 +10,6 @@
  * A member whose uploads have failed reports itself as failing for a while, so that another one
  * takes over. A repository that it can read may still reject its writes.
  *
- * A member that is found to hold wrong data stops uploading and creates a distrust record. While
- * that is pending, the other members store one too, in case that member is replaced first.
- *
  * The struct is part of struct backup_agent. At most one request per peer is in flight.
  *
  * Thread: main. See test/unit/backup/uploader_election_test.c; test/e2e/backup_uploader_test.py;
@@ -21,12 +18,7 @@
 #ifndef BACKUP_UPLOADER_AGENT_ELECTION_H
 #define BACKUP_UPLOADER_AGENT_ELECTION_H
 
-#include "backup/uploader/observer.h"
-#include "backup/uploader/presence_check.h"
-#include "backup/uploader/quorum_check.h"
-#include "backup/uploader/uploader.h"
-#include "backup/uploader/status.h"
-#include "backup/uploader/repo_probe.h"
+#include "backup/uploader/monitor.h"
 #include "backup/uploader/uploader_election.h"
 #include "driver/driver.h"
 #include "net/http_request.h"
@@ -49,8 +41,8 @@ struct election_peer {
     struct backup_member_state state;
     uint64_t response_ms;
     struct buf report; /* with has_state: its last response (backup/uploader/status.h) */
-    enum backup_problem_id missing_reason; /* without has_state: the reason */
-    uint8_t requests;                      /* enum backup_request bits to send with the next poll */
+    enum backup_cause_id missing_reason; /* without has_state: the reason */
+    uint8_t requests;                    /* enum backup_request bits to send with the next poll */
     uint64_t polled_ms;
 };
 
@@ -60,13 +52,10 @@ struct agent_election {
     uint64_t auth_key_id;   /* backup_trust_key_id */
     uint64_t recipients_id; /* cms_recipients_id */
     struct backup_uploader *uploader;
-    struct backup_probe *probe;
-    const struct backup_presence_check *presence_check;
-    struct backup_observer *observer;
-    const struct quorum_check *quorum_check;
-    const struct backup_upstream *upstream; /* NULL unless the member is a standby */
-    const struct net_tls_factory *tls;      /* for dialing peers; NULL: no URL needs TLS */
-    struct net_conn_pool *pool;             /* NULL: connections are not reused */
+    struct backup_monitor *monitor;
+    struct distrust *distrust;
+    const struct net_tls_factory *tls; /* for dialing peers; NULL: no URL needs TLS */
+    struct net_conn_pool *pool;        /* NULL: connections are not reused */
     /* Output. */
     uint64_t token; /* nonzero while this member is the uploader; new for each election win */
     /* Private. */
@@ -74,9 +63,6 @@ struct agent_election {
     uint64_t last_token;
     struct election_peer peers[RAFT_MEMBERS_MAX];
     size_t peer_count;
-    bool was_disputed;    /* and no distrust record has followed yet */
-    bool had_wrong_data;  /* at any tick so far */
-    bool is_own_distrust; /* the observer's pending record is about this member */
     bool is_resigning;
     uint64_t holdoff_ms; /* length of the last holdoff; doubles per failure, up to 60 s */
     uint64_t holdoff_until_ms;
@@ -99,7 +85,5 @@ size_t agent_election_reports(const struct agent_election *e, struct backup_repo
  * in flight, its last one failed or is less than 100 ms old. The bits then go with its next
  * poll. */
 void agent_election_forward(struct agent_election *e, uint64_t requests);
-/* Implements backup_agent_needs_distrust. */
-bool agent_election_needs_distrust(const struct agent_election *e);
 
 #endif

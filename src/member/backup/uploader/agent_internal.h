@@ -7,9 +7,7 @@
 #define BACKUP_UPLOADER_AGENT_INTERNAL_H
 
 #include "backup/uploader/agent.h"
-#include "backup/uploader/quorum_check.h"
 #include "backup/uploader/agent_election.h"
-#include "backup/uploader/presence_check.h"
 #include "backup/uploader/uploader.h"
 #include "backup/uploader/prune.h"
 
@@ -20,15 +18,14 @@ struct backup_agent {
     bool is_draining;
     char check_problem[BACKUP_DETAIL_BYTES]; /* why the last verification did not finish; or "" */
     int64_t check_problem_s;                 /* when, by the repository's clock */
-    struct backup_presence_check presence_check;
     struct quorum_check quorum_check;
     void (*on_stopped)(void *arg);
     void *stopped_arg;
     struct objstore *store;
     struct backup_repo repo;
     struct backup_uploader *uploader; /* NULL: no backup is configured */
-    struct backup_probe probe;
-    struct backup_observer observer;
+    struct backup_monitor monitor;
+    struct distrust distrust;
     struct backup_prune prune;
     struct agent_election election;
     struct core_read barrier;

@@ -7,14 +7,11 @@
 
 #include <stdio.h>
 
-#include "base/bytes.h"
-#include "core/conditions.h"
-
 /* An uploader that has seen no verification result for this long reports it.  Verification reads
  * about 20 MB/s, so a large database takes hours. */
 enum { UNVERIFIED_MS = 6 * 3600 * 1000 };
 
-static void add_if(struct backup_report *r, enum backup_problem_id id, const char *reason)
+static void add_if(struct backup_report *r, enum backup_cause_id id, const char *reason)
 {
     if (reason[0] != '\0') {
         backup_report_add(r, id, slice_cstr(reason));
@@ -25,17 +22,17 @@ static void add_uploader_problems(const struct backup_agent *b,
                                   const struct backup_uploader_stats *st, struct backup_report *r)
 {
     bool is_verified_since = r->state.verification.time_s > b->check_problem_s;
-    add_if(r, BACKUP_PROBLEM_LOG_FAILING, st->log_error);
-    add_if(r, BACKUP_PROBLEM_BASE_FAILING, st->base_error);
-    add_if(r, BACKUP_PROBLEM_VERIFICATION_BLOCKED, is_verified_since ? "" : b->check_problem);
-    add_if(r, BACKUP_PROBLEM_UNRESTORABLE, b->presence_check.corruption);
-    add_if(r, BACKUP_PROBLEM_TIMELINE_CONFLICT, b->presence_check.conflict);
-    add_if(r, BACKUP_PROBLEM_OBJECT_REJECTED, b->presence_check.rejected);
+    add_if(r, BACKUP_CAUSE_LOG_FAILING, st->log_error);
+    add_if(r, BACKUP_CAUSE_BASE_FAILING, st->base_error);
+    add_if(r, BACKUP_CAUSE_VERIFICATION_BLOCKED, is_verified_since ? "" : b->check_problem);
+    add_if(r, BACKUP_CAUSE_UNRESTORABLE, b->monitor.presence_check.corruption);
+    add_if(r, BACKUP_CAUSE_TIMELINE_CONFLICT, b->monitor.presence_check.conflict);
+    add_if(r, BACKUP_CAUSE_OBJECT_REJECTED, b->monitor.presence_check.rejected);
     if (st->lacks_key) {
-        backup_report_add(r, BACKUP_PROBLEM_KEY_MISSING, SLICE_NULL);
+        backup_report_add(r, BACKUP_CAUSE_KEY_MISSING, SLICE_NULL);
     }
     if (st->has_point && r->state.verification.time_s == 0 && st->uploading_ms > UNVERIFIED_MS) {
-        add_if(r, BACKUP_PROBLEM_VERIFICATION_OLD, "it has never been verified");
+        add_if(r, BACKUP_CAUSE_VERIFICATION_OLD, "it has never been verified");
     }
 }
 
@@ -45,12 +42,12 @@ static void add_key_mismatch(const struct backup_agent *b, struct backup_report 
         const struct election_peer *p = &b->election.peers[i];
         if (p->has_state && p->state.recipients_id != 0 &&
             p->state.recipients_id != b->election.recipients_id) {
-            add_if(r, BACKUP_PROBLEM_ENCRYPTION_MISMATCH,
+            add_if(r, BACKUP_CAUSE_ENCRYPTION_MISMATCH,
                    b->recipients == NULL ? "this member uploads plaintext"
                                          : "the encryption certificates differ");
         }
         if (p->has_state && !backup_trust_accepts(&b->trust, p->state.auth_key_id)) {
-            add_if(r, BACKUP_PROBLEM_KEY_MISMATCH,
+            add_if(r, BACKUP_CAUSE_KEY_MISMATCH,
                    p->state.auth_key_id == 0
                        ? "that member has no authentication key"
                        : "that member uses an authentication key that this member lacks");
@@ -62,9 +59,9 @@ static void add_standby_problems(const struct backup_upstream *upstream, struct 
 {
     if (upstream != NULL) {
         const char *problem = upstream->problem(upstream->arg);
-        add_if(r, BACKUP_PROBLEM_NOT_FOLLOWING, problem != NULL ? problem : "");
+        add_if(r, BACKUP_CAUSE_NOT_FOLLOWING, problem != NULL ? problem : "");
         const char *staleness = upstream->staleness(upstream->arg);
-        add_if(r, BACKUP_PROBLEM_STALE_STATE, staleness != NULL ? staleness : "");
+        add_if(r, BACKUP_CAUSE_STALE_STATE, staleness != NULL ? staleness : "");
     }
 }
 
@@ -77,45 +74,41 @@ static void own_report(const struct backup_agent *b, struct backup_report *r)
     *r = (struct backup_report){.name = slice_cstr(m != NULL ? m->name : ""),
                                 .url = slice_cstr(b->store->url),
                                 .interval_ms = b->options.interval_ms,
-                                .access_age_ms = u64_max(backup_probe_age_ms(&b->probe),
-                                                         backup_observer_age_ms(&b->observer)),
-                                .observed = backup_observer_result(&b->observer),
                                 .base_s = st.base_s};
     r->location = b->store->location != NULL ? slice_cstr(b->store->location) : r->url;
-    r->needs_distrust = b->election.is_own_distrust && b->observer.is_distrust_pending;
+    r->needs_distrust = b->distrust.is_own && b->distrust.is_pending;
     agent_election_state(&b->election, &r->state);
+    backup_monitor_report(&b->monitor, r);
     if (st.is_uploading) {
-        if (b->presence_check.run.position.timeline.number == st.timeline) {
-            r->oldest_s = b->presence_check.oldest_s;
+        if (b->monitor.presence_check.run.position.timeline.number == st.timeline) {
+            r->oldest_s = b->monitor.presence_check.oldest_s;
         }
         add_uploader_problems(b, &st, r);
-    } else if (r->state.is_failing && !b->probe.is_failing) {
+    } else if (r->state.is_failing && !b->monitor.probe.is_failing) {
         /* It passes the access check, but has just handed over because its uploads failed. */
-        backup_report_add(r, BACKUP_PROBLEM_NO_ACCESS,
+        backup_report_add(r, BACKUP_CAUSE_NO_ACCESS,
                           slice_cstr(st.log_error[0] != '\0'    ? st.log_error
                                      : st.base_error[0] != '\0' ? st.base_error
                                                                 : "its uploads have stalled"));
     }
-    if (b->probe.is_failing) {
-        backup_report_add(r, BACKUP_PROBLEM_NO_ACCESS, slice_cstr(b->probe.error));
+    if (b->monitor.probe.is_failing) {
+        backup_report_add(r, BACKUP_CAUSE_NO_ACCESS, slice_cstr(b->monitor.probe.error));
     }
-    if (b->store->lacks_conditional_put || b->probe.probes_stored > 1) {
-        backup_report_add(r, BACKUP_PROBLEM_NO_CONDITIONS, SLICE_NULL);
+    if (b->store->lacks_conditional_put || b->monitor.probe.probes_stored > 1) {
+        backup_report_add(r, BACKUP_CAUSE_NO_CONDITIONS, SLICE_NULL);
     }
     add_key_mismatch(b, r);
     add_standby_problems(b->options.upstream, r);
-    if (core_is_disputed(core) || b->observer.is_distrust_pending ||
-        (core_is_diverged(core) && !b->election.had_wrong_data) ||
-        (b->quorum_check.is_outvoted && !core_is_diverged(core))) {
-        backup_report_add(r, BACKUP_PROBLEM_DATA_DIFFERS, SLICE_NULL);
+    if (distrust_needs_warning(&b->distrust)) {
+        backup_report_add(r, BACKUP_CAUSE_DATA_DIFFERS, SLICE_NULL);
     }
-    add_if(r, st.lacks_parent_writes ? BACKUP_PROBLEM_WRITES_MISSING : BACKUP_PROBLEM_NEW_TIMELINE,
+    add_if(r, st.lacks_parent_writes ? BACKUP_CAUSE_WRITES_MISSING : BACKUP_CAUSE_NEW_TIMELINE,
            st.timeline_note);
     if (st.has_vanished) {
-        backup_report_add(r, BACKUP_PROBLEM_TIMELINE_VANISHED, SLICE_NULL);
+        backup_report_add(r, BACKUP_CAUSE_TIMELINE_VANISHED, SLICE_NULL);
     }
-    if (b->probe.is_superseded) {
-        backup_report_add(r, BACKUP_PROBLEM_SUPERSEDED, SLICE_NULL);
+    if (b->monitor.probe.is_superseded) {
+        backup_report_add(r, BACKUP_CAUSE_SUPERSEDED, SLICE_NULL);
     }
 }
 
@@ -127,13 +120,9 @@ static void handle_requests(struct backup_agent *b, uint64_t requests)
     if ((requests & BACKUP_REQUEST_UPLOAD) != 0) {
         backup_uploader_flush(b->uploader);
     }
-    if ((requests & BACKUP_REQUEST_ACCESS) != 0) {
-        backup_probe_refresh(&b->probe);
-        b->presence_check.is_requested = true;
-    }
     if (requests != 0) {
         agent_election_follow(&b->election);
-        backup_observer_refresh(&b->observer, (requests & BACKUP_REQUEST_ACCESS) != 0);
+        backup_monitor_refresh(&b->monitor, (requests & BACKUP_REQUEST_ACCESS) != 0);
     }
 }
 
@@ -184,26 +173,28 @@ void backup_agent_verified(struct backup_agent *b, const char *problem)
         backup_uploader_stats(b->uploader, &st);
         (void)snprintf(b->check_problem, sizeof(b->check_problem), "%s", problem);
         b->check_problem_s = st.point_s;
-        backup_presence_check_refresh(&b->presence_check);
+        b->monitor.presence_check.wants_results = true;
     }
 }
 
 void backup_agent_collect_status(const struct backup_agent *b, struct metrics *m)
 {
     struct backup_agent_status *s = mem_alloc(sizeof(*s));
-    size_t counts[BACKUP_PROBLEM_COUNT] = {0};
     if (backup_agent_evaluate(b, s)) {
         const struct backup_observation *point = &s->status.observer->observed;
         const char *store[] = {b->store->url};
         metric_set(metrics_with(m, METRIC_BACKUP_LAG_SECONDS, store), (double)point->lag_ms / 1e3);
         metric_set(metrics_with(m, METRIC_BACKUP_REVISION, store), (double)point->revision);
-        for (size_t i = 0; i < s->status.count; i++) {
-            counts[s->status.findings[i].id]++;
-        }
-        for (size_t id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
-            const struct backup_problem *p = &backup_problems[id];
-            const char *labels[] = {p->name, backup_severity_name(p->severity), b->store->url};
-            metric_set(metrics_with(m, METRIC_BACKUP_PROBLEMS, labels), (double)counts[id]);
+        for (size_t id = 0; id < BACKUP_CAUSE_COUNT; id++) {
+            const struct backup_cause *p = &backup_causes[id];
+            size_t count = 0;
+            for (size_t i = 0; i < s->status.count; i++) {
+                const struct backup_cause *found = &backup_causes[s->status.findings[i].id];
+                count += found->problem == p->problem && found->severity == p->severity ? 1 : 0;
+            }
+            const char *labels[] = {p->problem->name, backup_severity_name(p->severity),
+                                    b->store->url};
+            metric_set(metrics_with(m, METRIC_BACKUP_PROBLEMS, labels), (double)count);
         }
     }
     mem_free(s);
@@ -211,7 +202,12 @@ void backup_agent_collect_status(const struct backup_agent *b, struct metrics *m
 
 bool backup_agent_needs_distrust(const struct backup_agent *b)
 {
-    return b->uploader != NULL && agent_election_needs_distrust(&b->election);
+    return b->uploader != NULL && distrust_is_unrecorded(&b->distrust);
+}
+
+bool backup_agent_is_outvoted(const struct backup_agent *b)
+{
+    return b->quorum_check.is_outvoted;
 }
 
 uint32_t backup_agent_timeline(const struct backup_agent *b)

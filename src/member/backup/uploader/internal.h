@@ -134,6 +134,7 @@ struct uploader_search {
 struct uploader_known {
     uint64_t ids[UPLOADER_KNOWN_MAX]; /* the current timeline first; 0: unused */
     int64_t revision;                 /* this cluster uploaded ids[0] up to here */
+    uint64_t run_id; /* for the seals of ids[0]; 0: none yet. Constant while the state is ACTIVE. */
     bool started_empty;
     bool needs_distrust;
     struct buf fingerprints; /* backup/repository/snapshot_fingerprints.h */

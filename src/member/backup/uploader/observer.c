@@ -9,18 +9,14 @@
 #include <stdio.h>
 
 #include "backup/repository/timeline.h"
-#include "base/backoff.h"
 #include "base/bytes.h"
 #include "base/err.h"
 
 enum {
-    TICK_MS = 250,
     REFRESH_MS = 150,       /* between polls that clients cause */
     REFRESH_FULL_MS = 1000, /* between such full polls */
     TIMEOUT_MS = 10000,     /* of a request, plus the transfer time of a segment at this rate */
     MIN_BYTES_PER_MS = 64,
-    REPLACE_MS = 1000, /* backoff of base backups, in case a record can never be satisfied */
-    REPLACE_MAX_MS = 6 * 3600 * 1000,
     FUTURE_S = 10, /* a name this far ahead of the uploader's newest one had a wrong clock */
 };
 
@@ -73,62 +69,9 @@ uint64_t backup_observer_age_ms(const struct backup_observer *o)
     return o->timeline.number == 0 ? 0 : now_ms(o) - (o->full_ms != 0 ? o->full_ms : o->since_ms);
 }
 
-/* ---- distrust ---- */
-
-bool backup_observer_distrust(struct backup_observer *o, const struct backup_distrust *d)
-{
-    if (o->is_distrust_pending) {
-        return false;
-    }
-    o->distrust = *d;
-    o->is_distrust_pending = true;
-    backup_observer_refresh(o, true);
-    return true;
-}
-
-static void on_distrust_put(struct objstore_call *c)
-{
-    struct backup_observer *o = c->arg;
-    o->is_distrust_pending = c->err != 0 && c->err != ERR_EXISTS;
-}
-
-/* Completes the pending record from a full listing. `base` may be NULL. */
-static void distrust_put(struct backup_observer *o, const struct backup_listed_base *base)
-{
-    struct backup_distrust d = o->distrust;
-    struct backup_timeline_info end;
-    char name[BACKUP_NAME_BYTES];
-    backup_timeline_set_bounds(&end, &o->lister.list);
-    d.timeline = d.timeline.number != 0 ? d.timeline : o->timeline;
-    if (backup_timeline_is_same(d.timeline, o->timeline)) {
-        d.to = end.revision > d.to ? end.revision : d.to;
-        d.from = d.from == 0 && base != NULL ? base->name.revision : d.from;
-        d.time_s = base != NULL && base->name.time_s > d.time_s ? base->name.time_s : d.time_s;
-    }
-    struct rcbuf *empty = rcbuf_from(SLICE_LIT(""));
-    backup_distrust_name(&d, name);
-    o->put.on_done = on_distrust_put;
-    o->put.arg = o;
-    o->put.timeout_ms = TIMEOUT_MS;
-    objstore_put(o->repo->store, name, empty, &o->put);
-    rcbuf_unref(empty);
-}
-
-static void base_replace(struct backup_observer *o)
-{
-    if (o->lister.list.distrust_count != o->distrust_count) {
-        o->distrust_count = o->lister.list.distrust_count;
-        o->replacements = 0;
-        o->replace_ms = 0;
-    }
-    if (now_ms(o) >= o->replace_ms && backup_uploader_replace_base(o->uploader, &o->base)) {
-        o->replace_ms = now_ms(o) + backoff_ms(++o->replacements, REPLACE_MS, REPLACE_MAX_MS);
-    }
-}
-
 /* ---- one poll ---- */
 
-static void poll_cancel(struct backup_observer *o)
+void backup_observer_cancel(struct backup_observer *o)
 {
     backup_lister_cancel(&o->lister);
     backup_lister_deinit(&o->lister);
@@ -146,7 +89,7 @@ static void poll_end(struct backup_observer *o, const char *error)
         o->seen_ms = o->start_ms;
     }
     o->full_ms = o->is_full ? o->start_ms : o->full_ms;
-    poll_cancel(o);
+    backup_observer_cancel(o);
 }
 
 static bool is_listed(const struct backup_observer *o, const struct backup_segment *segment)
@@ -203,8 +146,7 @@ static const struct backup_segment *head_find(const struct backup_observer *o, i
 static const char *names_check(struct backup_observer *o, int64_t revision)
 {
     const struct backup_list *l = &o->lister.list;
-    if (backup_list_lacks_trusted_base(l, &o->base, revision)) {
-        base_replace(o);
+    if (distrust_replace_base(o->distrust, l, &o->base, revision)) {
         return "a member held wrong data, so a new base backup is needed; if none helps, remove "
                "the wrong log/distrust-* object";
     }
@@ -215,10 +157,11 @@ static const char *names_check(struct backup_observer *o, int64_t revision)
 static void on_listed(struct backup_lister *lister)
 {
     struct backup_observer *o = lister->arg;
+    ensure(o->is_busy && backup_timeline_is_same(lister->timeline, o->timeline));
     const struct backup_listed_base *base = backup_list_base(&lister->list, lister->target);
     char name[BACKUP_NAME_BYTES];
-    if (lister->call.err == 0 && o->is_full && o->is_distrust_pending && o->put.pending == NULL) {
-        distrust_put(o, base);
+    if (lister->call.err == 0 && o->is_full) {
+        distrust_store(o->distrust, &lister->list);
     }
     if (lister->call.err != 0 || (o->is_full && base == NULL)) {
         poll_end(o, lister->call.err != 0 ? NULL : "the timeline has no complete base backup");
@@ -255,7 +198,7 @@ static void poll_start(struct backup_observer *o, bool is_full)
 {
     ensure(!o->is_busy && o->timeline.number != 0);
     o->is_busy = true;
-    o->is_full = is_full || o->error[0] != '\0' || o->head.to == 0 || o->is_distrust_pending;
+    o->is_full = is_full || o->error[0] != '\0' || o->head.to == 0 || o->distrust->is_pending;
     o->start_ms = now_ms(o);
     o->lister = (struct backup_lister){.store = o->repo->store,
                                        .timeline = o->timeline,
@@ -269,8 +212,11 @@ static void poll_start(struct backup_observer *o, bool is_full)
 
 /* ---- scheduling ---- */
 
-static void poll_if_due(struct backup_observer *o)
+void backup_observer_step(struct backup_observer *o)
 {
+    if (o->is_busy || o->timeline.number == 0) {
+        return;
+    }
     const struct backup_sample *held;
     const struct backup_sample *missing = first_missing(o, &held);
     uint64_t lag_ms = lag_since(o, held);
@@ -278,7 +224,7 @@ static void poll_if_due(struct backup_observer *o)
     uint64_t pause_ms = 2 * lag_ms >= 3 * o->interval_ms ? o->interval_ms / 4 : late_ms;
     pause_ms = held == NULL ? u64_min(lag_ms, o->interval_ms) / 4 : pause_ms;
     pause_ms = lag_ms > late_ms ? o->interval_ms : pause_ms; /* polling faster does not help */
-    pause_ms = o->is_distrust_pending ? u64_min(pause_ms, REFRESH_FULL_MS) : pause_ms;
+    pause_ms = o->distrust->is_pending ? u64_min(pause_ms, REFRESH_FULL_MS) : pause_ms;
     /* After a clock went backward, a new segment of the same revision sorts before the head. */
     bool may_be_hidden = missing != NULL && missing->revision == o->revision &&
                          lag_ms > 2 * o->interval_ms && backup_observer_age_ms(o) > o->interval_ms;
@@ -287,21 +233,12 @@ static void poll_if_due(struct backup_observer *o)
     }
 }
 
-static void on_timer(struct env_timer *t)
-{
-    struct backup_observer *o = container_of(t, struct backup_observer, timer);
-    if (!o->is_busy && o->timeline.number != 0) {
-        poll_if_due(o);
-    }
-    o->repo->env->exec->ops->timer_start(o->repo->env->exec, t, TICK_MS);
-}
-
 void backup_observer_follow(struct backup_observer *o, struct backup_timeline timeline, uint64_t id,
                             int64_t uploader_time_s)
 {
     o->uploader_time_s = uploader_time_s;
     if (!backup_timeline_is_same(timeline, o->timeline) || id != o->timeline_id) {
-        poll_cancel(o);
+        backup_observer_cancel(o);
         o->timeline = timeline;
         o->timeline_id = id;
         o->revision = o->time_s = 0;
@@ -320,20 +257,4 @@ void backup_observer_refresh(struct backup_observer *o, bool is_full)
     if (is_due && !o->is_busy && o->timeline.number != 0) {
         poll_start(o, is_full);
     }
-}
-
-void backup_observer_start(struct backup_observer *o)
-{
-    ensure(!o->timer.is_active);
-    o->timer.fire = on_timer;
-    o->since_ms = now_ms(o);
-    o->repo->env->exec->ops->timer_start(o->repo->env->exec, &o->timer, TICK_MS);
-}
-
-void backup_observer_stop(struct backup_observer *o)
-{
-    o->repo->env->exec->ops->timer_stop(o->repo->env->exec, &o->timer);
-    poll_cancel(o);
-    objstore_cancel(o->repo->store, &o->put);
-    objstore_call_deinit(&o->put);
 }

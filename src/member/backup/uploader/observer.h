@@ -13,11 +13,10 @@
  * otherwise every third interval. A full poll starts from the newest base backup instead. It runs
  * first, on request, and while `latest` cannot be restored.
  *
- * The observer also stores distrust records (backup/repository/types.h), and has the uploader
- * replace a base backup that precedes one. An invalid segment is read again in each poll until no
+ * An invalid segment is read again in each poll until no
  * restore needs it.
  *
- * Ownership: the repository and uploader are borrowed until backup_observer_stop.
+ * Ownership: the inputs are borrowed.
  * Thread: main.
  * See docs/internals/backup.md; test/e2e/backup_observed_test.py.
  */
@@ -25,6 +24,7 @@
 #define BACKUP_UPLOADER_OBSERVER_H
 
 #include "backup/repository/lister.h"
+#include "backup/uploader/distrust.h"
 #include "backup/uploader/status.h"
 #include "backup/uploader/uploader.h"
 
@@ -32,13 +32,12 @@ struct backup_observer {
     /* In. */
     struct backup_repo *repo;
     struct backup_uploader *uploader; /* this member's, whether or not it is elected */
+    struct distrust *distrust;
     uint64_t interval_ms;
     /* Out. */
     struct backup_timeline timeline;  /* number 0: none yet */
     int64_t revision;                 /* of the newest recovery point; 0: none */
     struct backup_base base;          /* the newest base backup at the last full poll */
-    struct backup_distrust distrust;  /* with is_distrust_pending: its lower bounds */
-    bool is_distrust_pending;         /* a record is not in the repository yet */
     char error[OBJSTORE_ERROR_BYTES]; /* why `latest` cannot be restored, or "" */
     /* Private. */
     uint64_t timeline_id;
@@ -47,38 +46,29 @@ struct backup_observer {
     struct backup_segment rejected; /* an invalid one; `to` 0: none */
     int64_t time_s;
     uint64_t raft_index;
-    struct env_timer timer;
     struct backup_lister lister;
     struct backup_read read;
-    struct objstore_call put;
     bool is_busy;
     bool is_full;
-    uint64_t since_ms;     /* when the observation of this timeline began */
-    uint64_t start_ms;     /* start of the newest poll */
-    uint64_t seen_ms;      /* start of the last poll that had a result */
-    uint64_t full_ms;      /* start of the last full poll that ended; 0: none */
-    size_t distrust_count; /* in the last listing */
-    unsigned replacements; /* base backups that were requested for these records */
-    uint64_t replace_ms;   /* earliest time of the next request */
+    uint64_t since_ms; /* when the observation of this timeline began */
+    uint64_t start_ms; /* start of the newest poll */
+    uint64_t seen_ms;  /* start of the last poll that had a result */
+    uint64_t full_ms;  /* start of the last full poll that ended; 0: none */
 };
 
-/* Starts polling. `o` must be zeroed, with the inputs set. */
-void backup_observer_start(struct backup_observer *o);
+/* Starts a poll if one is due. `o` begins zeroed, with the inputs and since_ms set. */
+void backup_observer_step(struct backup_observer *o);
 /* Selects the timeline, whose objects must have the ID `id`. `uploader_time_s` is the time of the
  * uploader's newest segment, or 0. It only helps to find that segment after a clock was wrong. */
 void backup_observer_follow(struct backup_observer *o, struct backup_timeline timeline, uint64_t id,
                             int64_t uploader_time_s);
 /* Polls now for a client, unless a poll has just run. `is_full` requests a full poll. */
 void backup_observer_refresh(struct backup_observer *o, bool is_full);
-/* Stores a distrust record that covers `d` and everything that the timeline holds at the next full
- * poll, and retries until that succeeds. d->from 0 selects the newest base backup, and a timeline
- * number 0 the observed timeline. Returns false instead while another record is pending. */
-bool backup_observer_distrust(struct backup_observer *o, const struct backup_distrust *d);
 /* Compares the last observation with this member's reads up to now. */
 struct backup_observation backup_observer_result(const struct backup_observer *o);
 /* Returns the time since the last completed full poll began; 0 while there is no timeline. */
 uint64_t backup_observer_age_ms(const struct backup_observer *o);
-/* Cancels the timer and all requests. */
-void backup_observer_stop(struct backup_observer *o);
+/* Cancels the running poll. */
+void backup_observer_cancel(struct backup_observer *o);
 
 #endif

@@ -13,7 +13,7 @@
 #include "base/err.h"
 #include "base/log.h"
 
-enum { TICK_MS = 1000, SMALL_OBJECTS = 256, SMALL_BYTES = 16 << 20 };
+enum { SMALL_OBJECTS = 256, SMALL_BYTES = 16 << 20 };
 
 static uint64_t now_ms(const struct backup_presence_check *a)
 {
@@ -78,7 +78,8 @@ static void run_end(struct backup_presence_check *a, const char *corruption, boo
     a->next_ms = r->is_extra && is_good ? a->next_ms : now_ms(a) + pause_ms;
     a->runs++;
     run_free(a);
-    presence_check_results_start(a);
+    a->is_busy = false;
+    a->wants_results = true;
 }
 
 /* ---- the chain ---- */
@@ -361,7 +362,6 @@ static void results_reset(struct backup_presence_check *a)
     a->has_failed = false;
     a->has_results = false;
     a->newest = (struct backup_verify_record){0};
-    a->last_result_s = 0;
     a->next_ms = 0;
     a->run.position.base_s = 0;
 }
@@ -369,8 +369,8 @@ static void results_reset(struct backup_presence_check *a)
 static uint64_t timelines_hash(const struct backup_probe *s)
 {
     uint64_t hash = 0;
-    for (size_t i = 0; i < s->lineage_count; i++) {
-        hash = hash * 31 + s->lineages[i].timeline.number + s->lineages[i].timeline.cluster_id;
+    for (size_t i = 0; i < s->timeline_count; i++) {
+        hash = hash * 31 + s->timelines[i].timeline.number + s->timelines[i].timeline.cluster_id;
     }
     return hash;
 }
@@ -390,8 +390,6 @@ static void run_if_due(struct backup_presence_check *a,
                now_ms(a) - a->run.start_ms >= PRESENCE_CHECK_EXTRA_MS) {
         run_start(a, position);
         a->run.is_extra = true;
-    } else if (a->wants_results) {
-        presence_check_results_start(a);
     }
 }
 
@@ -410,39 +408,28 @@ static void verify_if_due(struct backup_presence_check *a, const struct backup_u
         a->on_verification_due(a->arg, position);
     }
     /* keeps a failed verification visible after a change of uploader */
-    a->wants_results |= !a->has_results && st->uploading_ms < PRESENCE_CHECK_SETTLE_MS;
+    a->wants_results |=
+        !a->has_results && !a->is_reading_results && st->uploading_ms < PRESENCE_CHECK_SETTLE_MS;
 }
 
-static void on_timer(struct env_timer *t)
+void backup_presence_check_step(struct backup_presence_check *a)
 {
-    struct backup_presence_check *a = container_of(t, struct backup_presence_check, timer);
     struct backup_uploader_stats stats;
     struct backup_uploader_position position;
     backup_uploader_stats(a->uploader, &stats);
-    if (!a->is_busy && !stats.is_uploading) {
+    if (!a->is_busy && !a->is_reading_results && !stats.is_uploading) {
         results_reset(a);
-    } else if (!a->is_busy && backup_uploader_get_position(a->uploader, &position)) {
-        verify_if_due(a, &stats, &position);
-        run_if_due(a, &position);
+    } else if (backup_uploader_get_position(a->uploader, &position)) {
+        if (!a->is_busy) {
+            verify_if_due(a, &stats, &position);
+            run_if_due(a, &position);
+        }
+        presence_check_results_step(a, &position);
     }
-    a->repo->env->exec->ops->timer_start(a->repo->env->exec, t, TICK_MS);
-}
-
-void backup_presence_check_start(struct backup_presence_check *a)
-{
-    ensure(!a->timer.is_active);
-    a->timer.fire = on_timer;
-    a->repo->env->exec->ops->timer_start(a->repo->env->exec, &a->timer, TICK_MS);
-}
-
-void backup_presence_check_refresh(struct backup_presence_check *a)
-{
-    a->wants_results = true;
 }
 
 void backup_presence_check_stop(struct backup_presence_check *a)
 {
-    a->repo->env->exec->ops->timer_stop(a->repo->env->exec, &a->timer);
     run_free(a);
     backup_chain_deinit(&a->verified);
     objstore_cancel(a->repo->store, &a->call);

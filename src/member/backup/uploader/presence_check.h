@@ -66,7 +66,8 @@ struct backup_presence_check {
     struct backup_uploader *uploader;
     const struct backup_probe *probe;
     const struct backup_observer *observer;
-    bool is_requested; /* a client wants a run; cleared when it starts */
+    bool is_requested;  /* a client wants a run; cleared when it starts */
+    bool wants_results; /* the same for reading the verification records */
     void (*on_verification_due)(void *arg, const struct backup_uploader_position *position);
     void *arg;
     /* Out: problems, or "".  All results are empty while another member uploads. */
@@ -80,12 +81,11 @@ struct backup_presence_check {
     int64_t equal_s;  /* last BACKUP_EQUAL result; 0: none yet */
     int64_t intact_s; /* last BACKUP_EQUAL or BACKUP_INTACT result */
     struct backup_verify_record newest;
-    bool has_failed;  /* the newest result is BACKUP_DIFFERS */
-    bool has_results; /* records were listed since this member became the uploader */
+    bool has_failed;     /* the newest result is BACKUP_DIFFERS */
+    bool has_results;    /* records were listed since this member became the uploader */
+    uint64_t results_ms; /* start of the last successful read of the records */
     /* Private. */
-    struct env_timer timer;
     bool is_busy;
-    bool wants_results;
     uint64_t next_ms;
     uint64_t verification_ms;    /* start of the last verification; 0: none */
     uint64_t verification_bases; /* the uploader's count of base backups then */
@@ -94,23 +94,23 @@ struct backup_presence_check {
     uint64_t base_ms;             /* when the uploader's base backup was first checked */
     uint64_t timelines_hash;      /* of the probe's timelines at the previous run */
     uint32_t followed_timeline;   /* newest timeline that made the uploader restart */
-    int64_t last_result_s;        /* time of the newest record that was processed */
-    struct objstore_call call;    /* lists and reads the records */
+    bool is_reading_results;
+    uint64_t results_start_ms;
+    struct backup_uploader_position results_position;
+    struct objstore_call call; /* lists and reads the records */
     struct backup_verify_record results[PRESENCE_CHECK_RESULTS_MAX]; /* newest first */
     size_t result_count;
     size_t result_at;
     struct backup_verify_record accepted; /* newest accepted record so far */
 };
 
-/* Starts the periodic check. `a` must be zeroed, with the inputs set. */
-void backup_presence_check_start(struct backup_presence_check *a);
-/* Reads the verification records again at the next tick, because there may be a new one. */
-void backup_presence_check_refresh(struct backup_presence_check *a);
-/* Cancels the timer and all requests, and frees the state. */
+/* Starts whatever is due. `a` begins zeroed, with the inputs set. */
+void backup_presence_check_step(struct backup_presence_check *a);
+/* Cancels all requests, and frees the state. */
 void backup_presence_check_stop(struct backup_presence_check *a);
 
-/* Private to presence_check.c. Reads the verification records of the current timeline, then clears
- * a->is_busy. */
-void presence_check_results_start(struct backup_presence_check *a);
+/* Private to presence_check.c. Reads the verification records if they are wanted. */
+void presence_check_results_step(struct backup_presence_check *a,
+                                 const struct backup_uploader_position *position);
 
 #endif

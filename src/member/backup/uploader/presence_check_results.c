@@ -3,7 +3,7 @@
  * Reads the records that verifications have left in the repository, whichever machine ran them.
  * With an authentication key, only records with a valid HMAC count.
  *
- * Invariant: the check stays busy until the last response has been processed.
+ * Invariant: one read runs at a time. It is independent of a run, which may take minutes.
  */
 #include <stdio.h>
 
@@ -11,7 +11,13 @@
 #include "base/err.h"
 #include "base/log.h"
 
-enum { CLOCK_SLACK_S = 10 };
+enum { CLOCK_SLACK_S = 10, PAUSE_MS = 100, RETRY_MS = 1000 };
+
+/* Within one second the order is unknown, so a failure counts. */
+static bool is_newer(const struct backup_verify_record *a, const struct backup_verify_record *b)
+{
+    return a->time_s > b->time_s || (a->time_s == b->time_s && a->outcome == BACKUP_DIFFERS);
+}
 
 static void result_accept(struct backup_presence_check *a, const struct backup_verify_record *r)
 {
@@ -20,24 +26,24 @@ static void result_accept(struct backup_presence_check *a, const struct backup_v
         a->equal_s = r->time_s;
     }
     a->intact_s = is_good && r->time_s > a->intact_s ? r->time_s : a->intact_s;
-    a->accepted = r->time_s >= a->accepted.time_s ? *r : a->accepted;
+    a->accepted = a->accepted.time_s != 0 && is_newer(&a->accepted, r) ? a->accepted : *r;
 }
 
 static void results_end(struct backup_presence_check *a)
 {
-    ensure(a->is_busy);
+    ensure(a->is_reading_results);
     const struct backup_verify_record *r = &a->accepted;
-    bool is_new = r->time_s > a->last_result_s;
+    bool is_new = r->time_s > a->newest.time_s || !a->has_failed;
     a->newest = *r;
-    a->last_result_s = r->time_s;
+    a->results_ms = a->results_start_ms;
     a->has_failed = r->time_s > 0 && r->outcome == BACKUP_DIFFERS;
     a->has_results = true;
-    a->is_busy = false;
+    a->is_reading_results = false;
     if (is_new && a->has_failed) {
         log_error("backup verification found corruption; run `cairnctl backup check` for details",
                   LOG_STR("repository", a->repo->store->url), LOG_I64("revision", r->revision));
         /* otherwise a newer base backup already exists */
-        if (r->time_s >= a->run.position.base_s) {
+        if (r->time_s >= a->results_position.base_s) {
             backup_uploader_force_base(a->uploader);
         }
     }
@@ -48,18 +54,18 @@ static void authenticate_next(struct backup_presence_check *a);
 static void on_result(struct objstore_call *c)
 {
     struct backup_presence_check *a = c->arg;
-    ensure(a->is_busy && a->result_at < a->result_count);
+    ensure(a->is_reading_results && a->result_at < a->result_count);
     const struct backup_verify_record *r = &a->results[a->result_at++];
     char name[BACKUP_NAME_BYTES];
     if (c->err != 0 && c->err != ERR_NOT_FOUND && c->err != ERR_TOO_LARGE) {
-        a->is_busy = false;
+        a->is_reading_results = false;
         return;
     }
-    backup_verify_record_name(&a->run.position.timeline, r, name);
+    backup_verify_record_name(&a->results_position.timeline, r, name);
     if (c->err == 0 && c->bytes->len <= BACKUP_ORIGIN_BYTES_MAX &&
         backup_seal_json_verify(&a->repo->trust, name, rcbuf_slice(c->bytes)).is_accepted) {
         result_accept(a, r);
-    } else if (r->time_s > a->last_result_s) {
+    } else if (r->time_s > a->newest.time_s) {
         log_warn("ignoring a backup verification result that failed authentication",
                  LOG_STR("object", name));
     }
@@ -73,7 +79,7 @@ static void authenticate_next(struct backup_presence_check *a)
         results_end(a);
         return;
     }
-    backup_verify_record_name(&a->run.position.timeline, &a->results[a->result_at], name);
+    backup_verify_record_name(&a->results_position.timeline, &a->results[a->result_at], name);
     a->call.on_done = on_result;
     objstore_get(a->repo->store, name, &a->call);
 }
@@ -83,7 +89,7 @@ static void result_insert(struct backup_presence_check *a, const struct backup_v
 {
     ensure(a->result_count <= PRESENCE_CHECK_RESULTS_MAX);
     size_t at = 0;
-    while (at < a->result_count && a->results[at].time_s > r->time_s) {
+    while (at < a->result_count && is_newer(&a->results[at], r)) {
         at++;
     }
     if (at < PRESENCE_CHECK_RESULTS_MAX) {
@@ -98,9 +104,9 @@ static void results_list(struct backup_presence_check *a, const char *after);
 static void on_names(struct objstore_call *c)
 {
     struct backup_presence_check *a = c->arg;
-    ensure(a->is_busy && a->result_at == 0);
+    ensure(a->is_reading_results && a->result_at == 0);
     if (c->err != 0) {
-        a->is_busy = false;
+        a->is_reading_results = false;
         return;
     }
     struct backup_uploader_stats stats;
@@ -126,16 +132,24 @@ static void on_names(struct objstore_call *c)
 static void results_list(struct backup_presence_check *a, const char *after)
 {
     char prefix[BACKUP_NAME_BYTES];
-    backup_timeline_path(&a->run.position.timeline, "check", prefix);
+    backup_timeline_path(&a->results_position.timeline, "check", prefix);
     a->call.on_done = on_names;
     a->call.arg = a;
     a->call.timeout_ms = 0;
     objstore_list(a->repo->store, prefix, after, false, &a->call);
 }
 
-void presence_check_results_start(struct backup_presence_check *a)
+void presence_check_results_step(struct backup_presence_check *a,
+                                 const struct backup_uploader_position *position)
 {
-    a->is_busy = true;
+    uint64_t now_ms = env_mono_ms(a->repo->env);
+    uint64_t pause_ms = a->results_ms == a->results_start_ms ? PAUSE_MS : RETRY_MS;
+    if (!a->wants_results || a->is_reading_results || now_ms - a->results_start_ms < pause_ms) {
+        return;
+    }
+    a->results_start_ms = now_ms;
+    a->results_position = *position;
+    a->is_reading_results = true;
     a->wants_results = false;
     a->result_count = 0;
     a->result_at = 0;

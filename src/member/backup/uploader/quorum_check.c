@@ -8,41 +8,13 @@
 
 #include "base/err.h"
 #include "base/log.h"
-#include "membership/peer_body.h"
 
 enum { HASH_BYTES_PER_MS = 10000 }; /* a slow disk */
-
-static bool is_same(const struct backup_quorum_hash *a, const struct backup_quorum_hash *b)
-{
-    return a->revision == b->revision && a->compact_revision == b->compact_revision &&
-           a->hash == b->hash;
-}
-
-bool backup_quorum_hash_find(const struct backup_quorum_hash *responses, size_t count,
-                             size_t member_count, struct backup_quorum_hash *out)
-{
-    for (size_t i = 0; i < count; i++) {
-        size_t votes = 0;
-        for (size_t j = 0; j < count; j++) {
-            votes += is_same(&responses[i], &responses[j]) ? 1 : 0;
-        }
-        if (2 * votes > member_count) {
-            *out = responses[i];
-            return true;
-        }
-    }
-    return false;
-}
 
 static void round_end(struct quorum_check *c)
 {
     c->is_running = false;
-    for (size_t i = 0; i < ARRAY_LEN(c->requests); i++) {
-        if (c->requests[i].handle != NULL) {
-            c->peers->cancel(c->peers->arg, c->requests[i].handle);
-        }
-        c->requests[i] = (struct quorum_check_request){0};
-    }
+    peer_hashes_reset(&c->hashes);
 }
 
 /* ---- responses ---- */
@@ -63,27 +35,27 @@ static void round_evaluate(struct quorum_check *c)
 {
     const struct mvcc_hash_value *h = &c->local.hash;
     const struct backup_quorum_hash own = {c->revision, h->compact_rev, h->hash};
-    struct backup_quorum_hash votes[RAFT_MEMBERS_MAX + 1] = {own};
-    struct backup_quorum_hash majority;
+    struct member_hash votes[ARRAY_LEN(c->hashes.results) + 1] = {
+        {.hash = h->hash, .compact_rev = h->compact_rev}};
     size_t count = 1;
-    bool is_pending = false;
     if (!c->is_running || c->is_local_pending) {
         return;
     }
-    for (const struct quorum_check_request *a = c->requests; a < c->requests + RAFT_MEMBERS_MAX;
-         a++) {
-        is_pending = is_pending || a->handle != NULL;
-        if (a->hash.revision == c->revision || (a->has_no_live_key && h->depends_on_compaction)) {
-            votes[count++] = a->has_no_live_key ? own : a->hash;
+    for (size_t i = 0; i < c->hashes.count; i++) {
+        const struct peer_hash *p = &c->hashes.results[i];
+        if (p->err == 0 && (p->rev != 0 || p->hash.rev == c->revision)) {
+            votes[count++] = p->hash;
+        } else if (p->has_no_live_key && h->depends_on_compaction) {
+            votes[count++] = votes[0];
         }
     }
     bool has_own = c->local.req.err == 0 && h->rev == c->revision;
-    bool has_majority = has_own && backup_quorum_hash_find(votes, count, c->voter_count, &majority);
-    if (has_own && !has_majority && is_pending) {
+    const struct member_hash *majority = member_hash_majority(votes, count, c->voter_count);
+    if (has_own && majority == NULL && c->hashes.pending > 0) {
         return;
     }
-    bool is_comparable = has_majority && majority.compact_revision == own.compact_revision;
-    bool is_agreed = is_comparable && majority.hash == own.hash;
+    bool is_comparable = has_own && majority != NULL && majority->compact_rev == h->compact_rev;
+    bool is_agreed = is_comparable && majority->hash == h->hash;
     if (is_comparable && !h->depends_on_compaction) {
         contradiction_record(c, !is_agreed);
     }
@@ -103,20 +75,10 @@ static void on_local_hash(struct core_request *r)
     }
 }
 
-static void on_peer_hash(void *user, const struct service_peer_response *r)
+static void on_peer_hash(struct peer_hashes *hashes, const struct peer_hash *result)
 {
-    struct quorum_check_request *a = user;
-    struct quorum_check *c = a->owner;
-    ensure(a->handle != NULL);
-    struct member_hash h = {0};
-    a->handle = NULL;
-    int err = r->err != 0 ? r->err : member_hash_response_parse(r->status, r->body, &h);
-    if (err == 0) {
-        a->hash = (struct backup_quorum_hash){c->local.rev != 0 ? c->revision : h.rev,
-                                              h.compact_rev, h.hash};
-    }
-    a->has_no_live_key = r->err == 0 && err == ERR_AGAIN;
-    round_evaluate(c);
+    (void)result;
+    round_evaluate(container_of(hashes, struct quorum_check, hashes));
 }
 
 /* ---- requests ---- */
@@ -125,25 +87,13 @@ static void peers_request(struct quorum_check *c, uint64_t timeout_ms)
 {
     const struct core *core = driver_core(c->driver);
     const struct membership *ms = core_members(core);
-    struct quorum_check_request *a = c->requests;
-    struct buf body = BUF_INIT;
-    member_hash_request_json(&body, c->local.rev);
-    for (size_t i = 0; c->peers != NULL && i < ms->count && a < c->requests + RAFT_MEMBERS_MAX;
-         i++) {
-        const struct member *m = &ms->members[i];
-        const struct service_peer_request q = {.urls = &m->peer_urls,
-                                               .method = "GET",
-                                               .path = "/members/hashkv",
-                                               .body = buf_slice(&body),
-                                               .timeout_ms = timeout_ms,
-                                               .accepts_any_status = true};
-        if (m->id != core_member_id(core) && !m->is_learner && m->peer_urls.count > 0) {
-            a->owner = c;
-            a->handle = c->peers->send(c->peers->arg, &q, on_peer_hash, a);
-            a++;
+    ensure(c->hashes.count == 0);
+    c->hashes.on_hash = on_peer_hash;
+    for (const struct member *m = ms->members; m < ms->members + ms->count; m++) {
+        if (m->id != core_member_id(core) && !m->is_learner) {
+            (void)peer_hashes_request(&c->hashes, m, c->local.rev, timeout_ms);
         }
     }
-    buf_deinit(&body);
 }
 
 bool quorum_check_begin(struct quorum_check *c, int64_t revision)

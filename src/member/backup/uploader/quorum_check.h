@@ -21,21 +21,14 @@
 
 #include "backup/uploader/uploader.h"
 #include "driver/driver.h"
-#include "service/service.h"
-
-struct quorum_check_request {
-    struct quorum_check *owner;
-    void *handle;                   /* NULL: no request is in flight */
-    struct backup_quorum_hash hash; /* the response; revision 0: none */
-    bool has_no_live_key; /* the response of a Cairn member whose hash is not comparable */
-};
+#include "service/peer_hashes.h"
 
 struct quorum_check {
     /* Input. */
     struct driver *driver;
     struct backup_uploader *uploader;
-    const struct service_peers *peers; /* NULL: there are no peers */
-    uint64_t timeout_ms;               /* of a request, without the time to read the database */
+    struct peer_hashes hashes; /* only its `peers` */
+    uint64_t timeout_ms;       /* of a request, without the time to read the database */
     /* Output. */
     bool is_outvoted; /* a majority agreed on another hash twice in a row; final */
     /* Private. */
@@ -46,15 +39,10 @@ struct quorum_check {
     bool was_contradicted; /* in the previous round */
     void (*on_ended)(void *arg);
     void *ended_arg;
-    struct quorum_check_request requests[RAFT_MEMBERS_MAX];
     size_t voter_count;
     int64_t revision;
 };
 
-/* Finds the value that more than half of `member_count` members returned. That count includes
- * members that did not respond. Returns false if there is no majority. No I/O. */
-bool backup_quorum_hash_find(const struct backup_quorum_hash *responses, size_t count,
-                             size_t member_count, struct backup_quorum_hash *out);
 /* Starts a round at `revision`, which ends with backup_uploader_hash_done, possibly before this
  * call returns. Returns false instead if a round is running or the check is stopped. */
 bool quorum_check_begin(struct quorum_check *c, int64_t revision);

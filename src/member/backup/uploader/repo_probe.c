@@ -2,20 +2,12 @@
  *
  * The periodic probe of the repository. The header describes the design.
  *
- * Invariant: either one probe is running (is_busy) or the timer is armed, never both.
+ * Invariant: one probe runs at a time (is_busy), with one request in flight.
  */
 #include "backup/uploader/repo_probe.h"
 
 #include "base/err.h"
 #include "base/log.h"
-
-enum { REFRESH_MS = 1000 };
-
-static void schedule(struct backup_probe *s, uint64_t ms)
-{
-    s->is_busy = false;
-    s->env->exec->ops->timer_start(s->env->exec, &s->timer, ms);
-}
 
 static void call_prepare(struct backup_probe *s, void (*on_done)(struct objstore_call *c))
 {
@@ -27,16 +19,16 @@ static void call_prepare(struct backup_probe *s, void (*on_done)(struct objstore
 
 /* ---- other clusters ---- */
 
-struct backup_lineage backup_probe_own_timeline(const struct backup_probe *s)
+const struct backup_timeline_info *backup_probe_own_timeline(const struct backup_probe *s)
 {
-    struct backup_lineage own = {0};
-    for (size_t i = 0; i < s->lineage_count; i++) {
-        own = s->lineages[i].timeline.cluster_id == s->cluster_id ? s->lineages[i] : own;
+    const struct backup_timeline_info *own = NULL;
+    for (size_t i = 0; i < s->timeline_count; i++) {
+        own = s->timelines[i].timeline.cluster_id == s->cluster_id ? &s->timelines[i] : own;
     }
     return own;
 }
 
-static void foreign_timeline_log(const struct backup_probe *s, const struct backup_lineage *b,
+static void foreign_timeline_log(const struct backup_probe *s, const struct backup_timeline_info *b,
                                  bool is_child)
 {
     char name[BACKUP_NAME_BYTES];
@@ -60,14 +52,14 @@ static void foreign_timeline_log(const struct backup_probe *s, const struct back
  * and again if an origin that appears later shows that it supersedes this cluster. */
 static void timelines_evaluate(struct backup_probe *s)
 {
-    struct backup_timeline own = backup_probe_own_timeline(s).timeline;
+    const struct backup_timeline_info *own = backup_probe_own_timeline(s);
     bool was_superseded = s->is_superseded;
     s->is_superseded = false;
-    for (size_t i = 0; own.number != 0 && i < s->lineage_count; i++) {
-        const struct backup_lineage *b = &s->lineages[i];
-        if (b->timeline.number > own.number) {
-            bool is_child =
-                backup_lineage_descends(s->lineages, s->lineage_count, b->timeline, own);
+    for (size_t i = 0; own != NULL && i < s->timeline_count; i++) {
+        const struct backup_timeline_info *b = &s->timelines[i];
+        if (b->timeline.number > own->timeline.number) {
+            bool is_child = b->seal.is_accepted &&
+                            backup_timeline_descends(s->timelines, s->timeline_count, b, own);
             s->is_superseded = s->is_superseded || is_child;
             if (b->timeline.number > s->logged_timeline || (is_child && !was_superseded)) {
                 foreign_timeline_log(s, b, is_child);
@@ -83,7 +75,7 @@ static void timelines_evaluate(struct backup_probe *s)
 
 static void finish(struct backup_probe *s, bool is_failing)
 {
-    ensure(s->is_busy && !s->timer.is_active);
+    ensure(s->is_busy);
     if (is_failing && !s->is_failing) {
         log_error("this member cannot use the backup repository",
                   LOG_STR("repository", s->store->url), LOG_STR("error", s->call.error));
@@ -95,12 +87,8 @@ static void finish(struct backup_probe *s, bool is_failing)
     s->is_failing = is_failing;
     s->has_result = true;
     s->result_ms = s->start_ms;
-    schedule(s, is_failing ? BACKUP_PROBE_RETRY_MS : BACKUP_PROBE_PERIOD_MS);
-}
-
-static void finish_failed(struct backup_probe *s)
-{
-    finish(s, true);
+    s->is_busy = false;
+    s->due_ms = env_mono_ms(s->env) + (is_failing ? BACKUP_PROBE_RETRY_MS : BACKUP_PROBE_PERIOD_MS);
 }
 
 static void on_write_test(struct objstore_call *c)
@@ -120,99 +108,36 @@ static void write_test(struct backup_probe *s)
     rcbuf_unref(empty);
 }
 
-static void on_origin(struct objstore_call *c);
-
-/* Origins are immutable, so the result of the previous probe is reused. A missing origin is
- * requested again: in a file repository, a timeline's directory appears before its origin. */
-static bool origin_from_cache(const struct backup_probe *s, struct backup_lineage *b)
-{
-    for (size_t i = 0; i < s->lineage_count; i++) {
-        if (s->is_origin_read[i] && s->lineages[i].timeline.number == b->timeline.number &&
-            s->lineages[i].timeline.cluster_id == b->timeline.cluster_id) {
-            *b = s->lineages[i];
-            return true;
-        }
-    }
-    return false;
-}
-
-static void origins_read(struct backup_probe *s)
-{
-    char name[BACKUP_NAME_BYTES];
-    while (s->read_count < s->next_count && origin_from_cache(s, &s->next[s->read_count])) {
-        s->is_next_origin_read[s->read_count++] = true;
-    }
-    if (s->read_count == s->next_count) {
-        memcpy(s->lineages, s->next, sizeof(s->lineages));
-        memcpy(s->is_origin_read, s->is_next_origin_read, sizeof(s->is_origin_read));
-        s->lineage_count = s->next_count;
-        s->has_listed = true;
-        timelines_evaluate(s);
-        write_test(s);
-        return;
-    }
-    backup_timeline_path(&s->next[s->read_count].timeline, BACKUP_ORIGIN_NAME, name);
-    call_prepare(s, on_origin);
-    objstore_get(s->store, name, &s->call);
-}
-
-static void on_origin(struct objstore_call *c)
+static void on_catalog(struct backup_catalog *c)
 {
     struct backup_probe *s = c->arg;
-    ensure(s->read_count < s->next_count);
-    struct backup_lineage *b = &s->next[s->read_count];
-    if (c->err != 0 && c->err != ERR_NOT_FOUND) {
-        finish_failed(s);
+    ensure(s->is_busy && c->known == s->timelines);
+    if (c->call.err != 0) {
+        backup_call_copy(&s->call, &c->call);
+        finish(s, true);
         return;
     }
-    if (c->err == 0 && backup_origin_parse(rcbuf_slice(c->bytes), &b->origin) != 0) {
-        /* treat an invalid origin as having no parent */
-        b->origin = (struct backup_origin){0};
-    }
-    b->id = c->err == 0 ? backup_timeline_id(rcbuf_slice(c->bytes)) : 0;
-    s->is_next_origin_read[s->read_count++] = c->err == 0;
-    origins_read(s);
-}
-
-/* Names arrive in order, so a full array drops the oldest timeline. */
-static void lineage_add(struct backup_probe *s, struct backup_timeline timeline)
-{
-    ensure(s->read_count == 0 && s->next_count <= BACKUP_PROBE_TIMELINES_MAX);
-    if (s->next_count == BACKUP_PROBE_TIMELINES_MAX) {
-        s->next_count--;
-        memmove(s->next, s->next + 1, s->next_count * sizeof(s->next[0]));
-    }
-    s->next[s->next_count++] = (struct backup_lineage){.timeline = timeline};
-}
-
-static void on_timelines(struct objstore_call *c)
-{
-    struct backup_probe *s = c->arg;
-    if (c->err != 0) {
-        finish_failed(s);
-        return;
-    }
-    for (size_t i = 0; i < c->count; i++) {
-        struct backup_timeline timeline;
-        if (backup_timeline_parse(c->entries[i].name, &timeline)) {
-            lineage_add(s, timeline);
-        }
-    }
-    if (c->has_more) {
-        buf_clear(&s->after);
-        buf_append_cstr(&s->after, c->entries[c->count - 1].name);
-        objstore_list(s->store, "", buf_cstr(&s->after), true, c);
-        return;
-    }
-    origins_read(s);
+    mem_free(s->timelines);
+    s->timelines = c->timelines;
+    s->timeline_count = c->count;
+    c->timelines = NULL;
+    s->has_listed = true;
+    timelines_evaluate(s);
+    write_test(s);
 }
 
 static void timelines_list(struct backup_probe *s)
 {
-    s->next_count = 0;
-    s->read_count = 0;
-    call_prepare(s, on_timelines);
-    objstore_list(s->store, "", NULL, true, &s->call);
+    backup_catalog_cancel(&s->catalog);
+    s->catalog = (struct backup_catalog){.store = s->store,
+                                         .trust = s->trust,
+                                         .is_origins_only = true,
+                                         .known = s->timelines,
+                                         .known_count = s->timeline_count,
+                                         .on_done = on_catalog,
+                                         .arg = s,
+                                         .call.timeout_ms = BACKUP_PROBE_RETRY_MS};
+    backup_catalog_start(&s->catalog);
 }
 
 static void about_get(struct backup_probe *s);
@@ -221,7 +146,7 @@ static void on_about_put(struct objstore_call *c)
 {
     struct backup_probe *s = c->arg;
     if (c->err != 0 && c->err != ERR_EXISTS) {
-        finish_failed(s);
+        finish(s, true);
     } else {
         about_get(s); /* if two members race, the first write wins */
     }
@@ -248,7 +173,7 @@ static void repo_id_update(struct backup_probe *s, struct slice about)
     }
     if (old != 0 && old != s->repo_id) {
         s->swaps++;
-        s->lineage_count = 0;
+        s->timeline_count = 0;
         if (s->on_swap != NULL) {
             s->on_swap(s->arg);
         }
@@ -264,7 +189,7 @@ static void on_about(struct objstore_call *c)
         s->has_put_about = true;
         about_put(s);
     } else if (c->err != 0) {
-        finish_failed(s);
+        finish(s, true);
     } else {
         repo_id_update(s, rcbuf_slice(c->bytes));
         timelines_list(s);
@@ -279,47 +204,23 @@ static void about_get(struct backup_probe *s)
 
 /* ---- lifecycle ---- */
 
-static void on_timer(struct env_timer *t)
+void backup_probe_step(struct backup_probe *s)
 {
-    struct backup_probe *s = container_of(t, struct backup_probe, timer);
-    ensure(!s->is_busy);
-    s->is_busy = true;
-    s->has_put_about = false;
-    s->start_ms = env_mono_ms(s->env);
-    about_get(s);
-}
-
-void backup_probe_start(struct backup_probe *s)
-{
-    ensure(!s->is_busy && !s->timer.is_active);
-    s->timer.fire = on_timer;
-    schedule(s, 0);
-}
-
-void backup_probe_trigger(struct backup_probe *s)
-{
-    if (!s->is_busy) {
-        schedule(s, 0);
+    if (!s->is_busy && env_mono_ms(s->env) >= s->due_ms) {
+        s->is_busy = true;
+        s->has_put_about = false;
+        s->start_ms = env_mono_ms(s->env);
+        about_get(s);
     }
-}
-
-void backup_probe_refresh(struct backup_probe *s)
-{
-    if (s->has_result && env_mono_ms(s->env) - s->start_ms >= REFRESH_MS) {
-        backup_probe_trigger(s);
-    }
-}
-
-uint64_t backup_probe_age_ms(const struct backup_probe *s)
-{
-    return s->has_result ? env_mono_ms(s->env) - s->result_ms : UINT64_MAX;
 }
 
 void backup_probe_stop(struct backup_probe *s)
 {
-    s->env->exec->ops->timer_stop(s->env->exec, &s->timer);
     objstore_cancel(s->store, &s->call);
     objstore_call_deinit(&s->call);
-    buf_deinit(&s->after);
+    backup_catalog_cancel(&s->catalog);
+    mem_free(s->timelines);
+    s->timelines = NULL;
+    s->timeline_count = 0;
     s->is_busy = false;
 }

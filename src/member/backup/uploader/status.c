@@ -16,13 +16,18 @@ enum {
     REPORT_AGE_MS = 2500, /* members poll each other's reports every 2 s */
 };
 
-_Static_assert(BACKUP_PROBLEM_COUNT <= 64, "backup_report.problems has one bit per problem");
+_Static_assert(BACKUP_CAUSE_COUNT <= 64, "backup_report.problems has one bit per problem");
 
-const struct backup_problem backup_problems[BACKUP_PROBLEM_COUNT] = {
-#define PROBLEM(id, name, area, severity, summary, advice)                                         \
-    {name, BACKUP_AREA_##area, BACKUP_##severity, summary, advice},
+#define PROBLEM(variable, name, advice)                                                            \
+    static const struct backup_problem variable = {name, advice};
+#define CAUSE(...)
 #include "backup/uploader/problems.def"
-#undef PROBLEM
+
+const struct backup_cause backup_causes[BACKUP_CAUSE_COUNT] = {
+#define PROBLEM(...)
+#define CAUSE(id, name, problem, area, severity, summary)                                          \
+    {name, &(problem), BACKUP_AREA_##area, BACKUP_##severity, summary},
+#include "backup/uploader/problems.def"
 };
 
 const char *backup_severity_name(enum backup_severity severity)
@@ -31,7 +36,7 @@ const char *backup_severity_name(enum backup_severity severity)
     return names[severity];
 }
 
-void backup_report_add(struct backup_report *r, enum backup_problem_id id, struct slice detail)
+void backup_report_add(struct backup_report *r, enum backup_cause_id id, struct slice detail)
 {
     r->problems |= UINT64_C(1) << id;
     r->details[id] = detail;
@@ -40,14 +45,14 @@ void backup_report_add(struct backup_report *r, enum backup_problem_id id, struc
 
 /* ---- evaluation ---- */
 
-static void finding_add(struct backup_status *s, enum backup_problem_id id,
+static void finding_add(struct backup_status *s, enum backup_cause_id id,
                         const struct backup_report *member)
 {
-    const struct backup_problem *p = &backup_problems[id];
+    const struct backup_cause *p = &backup_causes[id];
     size_t at = s->count;
     s->severity = p->severity > s->severity ? p->severity : s->severity;
     s->areas[p->area] = p->severity > s->areas[p->area] ? p->severity : s->areas[p->area];
-    while (at > 0 && backup_problems[s->findings[at - 1].id].severity < p->severity) {
+    while (at > 0 && backup_causes[s->findings[at - 1].id].severity < p->severity) {
         at--;
     }
     if (at < BACKUP_FINDINGS_MAX) {
@@ -135,13 +140,13 @@ static const struct backup_report *find_observer(const struct backup_status *s)
 static void evaluate_lag(struct backup_status *s, bool is_final)
 {
     const struct backup_report *r = s->observer;
-    if (backup_report_has(r, BACKUP_PROBLEM_NOT_FOLLOWING)) {
+    if (backup_report_has(r, BACKUP_CAUSE_NOT_FOLLOWING)) {
         return; /* that is the cause of any lag */
     }
     uint64_t late_ms = BACKUP_LATE_INTERVALS * r->interval_ms;
     late_ms += is_final || r == s->reports ? 0 : REPORT_AGE_MS;
     if (r->observed.lag_ms > late_ms + STOPPED_MS) {
-        finding_add(s, BACKUP_PROBLEM_LOG_STOPPED, r);
+        finding_add(s, BACKUP_CAUSE_LOG_STOPPED, r);
         return;
     }
     bool is_late =
@@ -152,7 +157,7 @@ static void evaluate_lag(struct backup_status *s, bool is_final)
         is_late = r->observed.is_late && observes_uploader(s, r) && !r->state.is_failing;
     }
     if (is_late && s->uploader->state.has_point) {
-        finding_add(s, BACKUP_PROBLEM_LOG_LATE, r);
+        finding_add(s, BACKUP_CAUSE_LOG_LATE, r);
     }
 }
 
@@ -161,26 +166,26 @@ static void evaluate_uploader(struct backup_status *s, const struct backup_repor
 {
     const struct backup_member_state *w = &r->state;
     if (!w->has_point) {
-        finding_add(s, BACKUP_PROBLEM_NO_POINT, r);
+        finding_add(s, BACKUP_CAUSE_NO_POINT, r);
     } else if (r->base_s > 0 && w->point_s - r->base_s > BASE_OLD_S) {
-        finding_add(s, BACKUP_PROBLEM_BASE_OLD, r);
+        finding_add(s, BACKUP_CAUSE_BASE_OLD, r);
     }
     if (w->verification.time_s > 0 && w->verification.outcome == BACKUP_DIFFERS) {
-        finding_add(s, BACKUP_PROBLEM_VERIFICATION_FAILED, r);
+        finding_add(s, BACKUP_CAUSE_VERIFICATION_FAILED, r);
     } else if (w->verification.time_s > 0 &&
                w->point_s - w->verification.time_s > VERIFICATION_OLD_S) {
-        finding_add(s, BACKUP_PROBLEM_VERIFICATION_OLD, r);
+        finding_add(s, BACKUP_CAUSE_VERIFICATION_OLD, r);
     }
 }
 
 /* Every member that reads the repository reports these; one finding is enough. */
-static bool is_shared(enum backup_problem_id id)
+static bool is_shared(enum backup_cause_id id)
 {
-    return id == BACKUP_PROBLEM_SUPERSEDED || id == BACKUP_PROBLEM_NO_CONDITIONS ||
-           id == BACKUP_PROBLEM_DATA_DIFFERS;
+    return id == BACKUP_CAUSE_SUPERSEDED || id == BACKUP_CAUSE_NO_CONDITIONS ||
+           id == BACKUP_CAUSE_DATA_DIFFERS;
 }
 
-bool backup_status_has_finding(const struct backup_status *s, enum backup_problem_id id)
+bool backup_status_has_finding(const struct backup_status *s, enum backup_cause_id id)
 {
     for (size_t i = 0; i < s->count; i++) {
         if (s->findings[i].id == id) {
@@ -201,22 +206,22 @@ void backup_status_evaluate(const struct backup_report *reports, size_t count, b
     out->observer = find_observer(out);
     for (size_t i = 0; i < count; i++) {
         const struct backup_report *r = &reports[i];
-        for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
+        for (enum backup_cause_id id = 0; id < BACKUP_CAUSE_COUNT; id++) {
             if (backup_report_has(r, id) &&
                 !(is_shared(id) && backup_status_has_finding(out, id))) {
                 finding_add(out, id, is_shared(id) ? NULL : r);
             }
         }
         if (r->state.repo_id != 0 && r->state.repo_id != repository) {
-            finding_add(out, BACKUP_PROBLEM_OTHER_REPOSITORY, r);
+            finding_add(out, BACKUP_CAUSE_OTHER_REPOSITORY, r);
         }
-        sees_all = sees_all && !backup_report_has(r, BACKUP_PROBLEM_STATUS_DENIED);
+        sees_all = sees_all && !backup_report_has(r, BACKUP_CAUSE_STATUS_DENIED);
     }
     if (out->uploader != NULL) {
         evaluate_lag(out, is_final);
         evaluate_uploader(out, out->uploader);
     } else if (sees_all || is_final) {
-        finding_add(out, BACKUP_PROBLEM_NO_UPLOADER, NULL);
+        finding_add(out, BACKUP_CAUSE_NO_UPLOADER, NULL);
     }
 }
 
@@ -232,10 +237,10 @@ static void append_printable(struct buf *out, struct slice text)
 static void append_detail(const struct backup_finding *f, struct buf *out)
 {
     const struct backup_report *r = f->member;
-    bool is_lag = f->id == BACKUP_PROBLEM_LOG_LATE || f->id == BACKUP_PROBLEM_LOG_STOPPED;
-    struct slice detail = f->id == BACKUP_PROBLEM_OTHER_REPOSITORY ? r->url
-                          : is_lag                                 ? r->observed.error
-                                                                   : r->details[f->id];
+    bool is_lag = f->id == BACKUP_CAUSE_LOG_LATE || f->id == BACKUP_CAUSE_LOG_STOPPED;
+    struct slice detail = f->id == BACKUP_CAUSE_OTHER_REPOSITORY ? r->url
+                          : is_lag                               ? r->observed.error
+                                                                 : r->details[f->id];
     if (detail.len > 0) {
         buf_append_cstr(out, ": ");
         append_printable(out, detail);
@@ -244,7 +249,7 @@ static void append_detail(const struct backup_finding *f, struct buf *out)
                    r->observed.is_confirmed ? "no new recovery point"
                                             : "no current recovery point found",
                    r->observed.lag_ms / 1000);
-    } else if (f->id == BACKUP_PROBLEM_NO_POINT && r->state.pieces_total > 0) {
+    } else if (f->id == BACKUP_CAUSE_NO_POINT && r->state.pieces_total > 0) {
         buf_printf(out, ": %" PRIu32 " of %" PRIu32 " parts of the base backup are uploaded",
                    r->state.pieces, r->state.pieces_total);
     }
@@ -258,7 +263,7 @@ void backup_finding_text(const struct backup_finding *f, struct buf *out)
     } else if (f->member != NULL) {
         buf_printf(out, "member %" PRIx64 ": ", f->member->state.member_id);
     }
-    buf_append_cstr(out, backup_problems[f->id].summary);
+    buf_append_cstr(out, backup_causes[f->id].summary);
     if (f->member != NULL) {
         append_detail(f, out);
     }

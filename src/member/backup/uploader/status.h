@@ -32,22 +32,27 @@ enum backup_area {
     BACKUP_AREA_COUNT,
 };
 
-enum backup_problem_id {
-#define PROBLEM(id, ...) BACKUP_PROBLEM_##id,
+enum backup_cause_id {
+#define PROBLEM(...)
+#define CAUSE(id, ...) BACKUP_CAUSE_##id,
 #include "backup/uploader/problems.def"
-#undef PROBLEM
-    BACKUP_PROBLEM_COUNT,
+    BACKUP_CAUSE_COUNT,
 };
 
 struct backup_problem {
     const char *name;
+    const char *advice;
+};
+
+struct backup_cause {
+    const char *name;
+    const struct backup_problem *problem;
     enum backup_area area;
     enum backup_severity severity;
     const char *summary;
-    const char *advice; /* "": none */
 };
 
-extern const struct backup_problem backup_problems[BACKUP_PROBLEM_COUNT];
+extern const struct backup_cause backup_causes[BACKUP_CAUSE_COUNT];
 
 /* Returns "ok", "note", "warning" or "critical". */
 const char *backup_severity_name(enum backup_severity severity);
@@ -79,6 +84,7 @@ struct backup_member_state {
     uint32_t pieces;  /* uploader only: as in struct backup_uploader_stats */
     uint32_t pieces_total;
     uint64_t timeline_id;      /* of the timeline that this cluster wrote last; 0: unknown */
+    uint64_t run_id;           /* as in struct backup_seal; 0: none */
     uint64_t auth_key_id;      /* backup_trust_key_id */
     uint64_t recipients_id;    /* cms_recipients_id */
     int64_t timeline_revision; /* that timeline was written up to here; 0: unknown */
@@ -105,18 +111,20 @@ struct backup_report {
     struct slice location;  /* the same with its parameters, for objstore_open; empty: unknown */
     uint64_t interval_ms;   /* --backup-interval; 0: no report was received */
     uint64_t access_age_ms; /* since its last completed access check began; UINT64_MAX: none yet */
-    int64_t base_s;         /* uploader: time of the newest base backup; 0: unknown */
-    int64_t oldest_s;       /* uploader: time of the oldest recovery point; 0: unknown */
-    uint64_t problems;      /* bit i: enum backup_problem_id i */
-    struct slice details[BACKUP_PROBLEM_COUNT];
+    uint64_t
+        results_age_ms; /* uploader: the same for its read of the verification records; else 0 */
+    int64_t base_s;     /* uploader: time of the newest base backup; 0: unknown */
+    int64_t oldest_s;   /* uploader: time of the oldest recovery point; 0: unknown */
+    uint64_t problems;  /* bit i: enum backup_cause_id i */
+    struct slice details[BACKUP_CAUSE_COUNT];
 };
 
 /* Records a problem.  `detail` is the reason, such as the server's error; it is borrowed, may be
  * empty, and is cut to BACKUP_DETAIL_BYTES. */
-void backup_report_add(struct backup_report *r, enum backup_problem_id id, struct slice detail);
+void backup_report_add(struct backup_report *r, enum backup_cause_id id, struct slice detail);
 
 /* Returns true if the report contains this problem. */
-static inline bool backup_report_has(const struct backup_report *r, enum backup_problem_id id)
+static inline bool backup_report_has(const struct backup_report *r, enum backup_cause_id id)
 {
     return (r->problems >> id & 1) != 0;
 }
@@ -130,7 +138,7 @@ MUST_USE int backup_report_decode(struct slice in, struct backup_report *out);
 /* ---- the cluster ---- */
 
 struct backup_finding {
-    enum backup_problem_id id;
+    enum backup_cause_id id;
     const struct backup_report *member; /* NULL: the whole cluster */
 };
 
@@ -154,7 +162,7 @@ struct backup_status {
 void backup_status_evaluate(const struct backup_report *reports, size_t count, bool is_final,
                             struct backup_status *out);
 /* Returns true if `s` has a finding for this problem. */
-bool backup_status_has_finding(const struct backup_status *s, enum backup_problem_id id);
+bool backup_status_has_finding(const struct backup_status *s, enum backup_cause_id id);
 
 /* Appends one line without a newline: "m2: cannot use the backup repository: <reason>".
  * Control characters from other machines are replaced. */

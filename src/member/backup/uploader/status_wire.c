@@ -47,6 +47,7 @@ static Cairnpb__BackupMemberState state_to_pb(const struct backup_member_state *
         .pieces_total = w->pieces_total,
         .timeline_id = w->timeline_id,
         .timeline_revision = w->timeline_revision,
+        .run_id = w->run_id,
         .auth_key_id = w->auth_key_id,
         .recipients_id = w->recipients_id,
     };
@@ -80,6 +81,7 @@ static int state_from_pb(const Cairnpb__BackupMemberState *m, struct backup_memb
         .pieces_total = (uint32_t)m->pieces_total,
         .timeline_id = m->timeline_id,
         .timeline_revision = m->timeline_revision,
+        .run_id = m->run_id,
         .auth_key_id = m->auth_key_id,
         .recipients_id = m->recipients_id,
     };
@@ -91,7 +93,7 @@ static int state_from_pb(const Cairnpb__BackupMemberState *m, struct backup_memb
 void backup_report_encode(const struct backup_report *r, struct buf *out)
 {
     Cairnpb__BackupMemberState state = state_to_pb(&r->state);
-    Cairnpb__BackupProblem problems[BACKUP_PROBLEM_COUNT], *list[BACKUP_PROBLEM_COUNT];
+    Cairnpb__BackupProblem problems[BACKUP_CAUSE_COUNT], *list[BACKUP_CAUSE_COUNT];
     Cairnpb__BackupReport m = {
         .base = PROTOBUF_C_MESSAGE_INIT(&cairnpb__backup_report__descriptor),
         .state = &state,
@@ -99,6 +101,7 @@ void backup_report_encode(const struct backup_report *r, struct buf *out)
         .url = wire_pb_bytes(r->url),
         .interval_ms = r->interval_ms,
         .access_age_ms = r->access_age_ms,
+        .results_age_ms = r->results_age_ms,
         .base_s = r->base_s,
         .problems = list,
         .location = wire_pb_bytes(r->location),
@@ -112,10 +115,10 @@ void backup_report_encode(const struct backup_report *r, struct buf *out)
         .error = wire_pb_bytes(r->observed.error),
         .needs_distrust = r->needs_distrust,
     };
-    for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
+    for (enum backup_cause_id id = 0; id < BACKUP_CAUSE_COUNT; id++) {
         if (backup_report_has(r, id)) {
             cairnpb__backup_problem__init(&problems[id]);
-            problems[id].name = wire_pb_bytes(slice_cstr(backup_problems[id].name));
+            problems[id].name = wire_pb_bytes(slice_cstr(backup_causes[id].name));
             problems[id].detail = wire_pb_bytes(r->details[id]);
             list[m.n_problems++] = &problems[id];
         }
@@ -125,13 +128,13 @@ void backup_report_encode(const struct backup_report *r, struct buf *out)
 
 static void problem_add(struct backup_report *r, const Cairnpb__BackupProblem *m)
 {
-    for (enum backup_problem_id id = 0; id < BACKUP_PROBLEM_COUNT; id++) {
-        if (slice_equal_cstr(wire_pb_slice(m->name), backup_problems[id].name)) {
+    for (enum backup_cause_id id = 0; id < BACKUP_CAUSE_COUNT; id++) {
+        if (slice_equal_cstr(wire_pb_slice(m->name), backup_causes[id].name)) {
             backup_report_add(r, id, wire_pb_slice(m->detail));
             return;
         }
     }
-    backup_report_add(r, BACKUP_PROBLEM_UNKNOWN, wire_pb_slice(m->name));
+    backup_report_add(r, BACKUP_CAUSE_UNKNOWN, wire_pb_slice(m->name));
 }
 
 static int report_from_pb(const Cairnpb__BackupReport *m, struct backup_report *out)
@@ -149,6 +152,7 @@ static int report_from_pb(const Cairnpb__BackupReport *m, struct backup_report *
         .location = wire_pb_slice(m->location),
         .interval_ms = m->interval_ms,
         .access_age_ms = m->access_age_ms,
+        .results_age_ms = m->results_age_ms,
         .base_s = m->base_s,
         .oldest_s = m->oldest_s,
     };
@@ -182,15 +186,15 @@ int backup_report_decode(struct slice in, struct backup_report *out)
 
 static Cairnpb__BackupFinding *finding_to_pb(struct arena *a, const struct backup_finding *f)
 {
-    const struct backup_problem *p = &backup_problems[f->id];
+    const struct backup_cause *p = &backup_causes[f->id];
     Cairnpb__BackupFinding *m = arena_alloc(a, sizeof(*m));
     struct buf text = BUF_INIT;
     backup_finding_text(f, &text);
     cairnpb__backup_finding__init(m);
-    m->problem = wire_pb_string(a, slice_cstr(p->name));
+    m->problem = wire_pb_string(a, slice_cstr(p->problem->name));
     m->severity = wire_pb_string(a, slice_cstr(backup_severity_name(p->severity)));
     m->text = wire_pb_string(a, buf_slice(&text));
-    m->advice = wire_pb_string(a, slice_cstr(p->advice));
+    m->advice = wire_pb_string(a, slice_cstr(p->problem->advice));
     buf_deinit(&text);
     return m;
 }

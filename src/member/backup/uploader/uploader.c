@@ -283,6 +283,7 @@ static void segment_run(struct env_job *job)
         s->segment_seal = (struct backup_seal){
             .timeline_id = s->timeline_id,
             .previous = s->head,
+            .run_id = s->known.run_id,
             .recipients_id = cms_recipients_id(s->options.recipients),
             .raft_index = s->segment.is_partial ? s->head.raft_index : s->segment.header.index,
             .digest = s->segment.digest};
@@ -662,6 +663,7 @@ void backup_uploader_stats(const struct backup_uploader *s, struct backup_upload
     out->needs_distrust = s->known.needs_distrust;
     out->lacks_key = s->lacks_key;
     out->known_id = s->known.ids[0];
+    out->run_id = s->known.run_id;
     out->known_revision = s->known.revision;
     out->timeline = s->timeline.number;
     out->has_point = uploader_has_point(s);

@@ -138,6 +138,7 @@ struct backup_uploader_stats {
     int64_t now_s;             /* by the repository's clock */
     uint64_t known_id;         /* for other members: see backup_uploader_learn_timeline */
     int64_t known_revision;
+    uint64_t run_id;
     uint64_t gaps;
     uint64_t bases; /* complete base backups uploaded */
     /* Progress of a base backup without which the current state cannot be restored. pieces_total is
@@ -192,10 +193,10 @@ const struct backup_mark_history *backup_uploader_reads(const struct backup_uplo
  * or is waiting for one. Returns false in that case. */
 bool backup_uploader_replace_base(struct backup_uploader *s, const struct backup_base *base);
 /* Records another member's report that this cluster wrote the timeline with this ID, up to
- * `revision`. A report about another timeline than the current one is ignored, unless it comes from
+ * `revision`, with `run_id` in the seals. A report about another timeline than the current one is ignored, unless it comes from
  * the uploader and this member is not uploading. */
 void backup_uploader_learn_timeline(struct backup_uploader *s, uint64_t timeline_id,
-                                    int64_t revision, bool is_from_uploader);
+                                    int64_t revision, uint64_t run_id, bool is_from_uploader);
 /* Sets stats.needs_distrust, which survives a restart. */
 void backup_uploader_set_needs_distrust(struct backup_uploader *s, bool is_needed);
 /* Chooses the timeline and proves its head again, as after a takeover. A base backup in progress is

@@ -4,8 +4,8 @@
  *
  * The IDs are kept in member/backup-timelines and exchanged with the other members. They establish
  * ancestry when a compaction has removed all other evidence. They never prove that a timeline can
- * be continued, because a disk rollback keeps the file. The uploaded revision does prove it, so it
- * is kept in memory only.
+ * be continued, because a disk rollback keeps the file. The uploaded revision and the run ID do prove it, so they
+ * are kept in memory only.
  *
  * The file also records that the member started without data. Such a cluster is not a restored copy
  * of any timeline, even if its clients repeat the same first writes. And it records that a
@@ -117,7 +117,10 @@ void uploader_known_add(struct backup_uploader *s, uint64_t id)
         at++;
     }
     k->is_dirty = k->is_dirty || k->ids[at] != id;
-    k->revision = at == 0 ? k->revision : 0;
+    if (at != 0) {
+        k->revision = 0;
+        k->run_id = 0;
+    }
     memmove(&k->ids[1], &k->ids[0], at * sizeof(k->ids[0]));
     k->ids[0] = id;
 }
@@ -129,11 +132,14 @@ void uploader_known_advance(struct backup_uploader *s, uint64_t id, int64_t revi
 }
 
 void backup_uploader_learn_timeline(struct backup_uploader *s, uint64_t timeline_id,
-                                    int64_t revision, bool is_from_uploader)
+                                    int64_t revision, uint64_t run_id, bool is_from_uploader)
 {
     bool is_current = timeline_id == s->known.ids[0] || s->known.ids[0] == 0 ||
                       (is_from_uploader && s->state != UPLOADER_ACTIVE);
     if (timeline_id != 0 && is_current) {
         uploader_known_advance(s, timeline_id, revision);
+        if (s->state != UPLOADER_ACTIVE && (is_from_uploader || s->known.run_id == 0)) {
+            s->known.run_id = run_id;
+        }
     }
 }

@@ -82,6 +82,16 @@ static bool search_call_finish(struct backup_uploader *s, const struct objstore_
     return uploader_call_finish(s);
 }
 
+static void activate(struct backup_uploader *s)
+{
+    struct env_rand *rand = s->options.env->rand;
+    uploader_known_add(s, s->timeline_id);
+    if (s->known.run_id == 0) {
+        rand->ops->fill(rand, &s->known.run_id, sizeof(s->known.run_id));
+    }
+    state_set(s, UPLOADER_ACTIVE);
+}
+
 /* ---- a new timeline ---- */
 
 static void on_origin_confirmed(struct objstore_call *c)
@@ -92,8 +102,7 @@ static void on_origin_confirmed(struct objstore_call *c)
     c->err = c->err == ERR_NOT_FOUND ? 0 : c->err;
     bool has_succeeded = uploader_call_finish(s);
     if (has_succeeded && is_ours) {
-        state_set(s, UPLOADER_ACTIVE);
-        uploader_known_add(s, s->timeline_id);
+        activate(s);
         backup_timeline_name(&s->timeline, name);
         log_info("starting backup on a new timeline",
                  LOG_STR("repository", s->options.repo->store->url), LOG_STR("timeline", name));
@@ -588,9 +597,8 @@ static void timeline_continue(struct backup_uploader *s)
     if (s->search.has_head) {
         head_adopt(s);
     }
-    uploader_known_add(s, e->id);
     uploader_search_reset(s);
-    state_set(s, UPLOADER_ACTIVE);
+    activate(s);
     log_info("resuming backup", LOG_STR("repository", s->options.repo->store->url),
              LOG_I64("revision", s->rev));
 }
@@ -622,7 +630,9 @@ static bool is_proven(const struct backup_uploader *s)
     backup_timeline_set_bounds(&measured, &f->lister.list);
     int64_t head = f->has_head ? f->lister.list.segments[f->head_at].to : measured.revision;
     /* A running member of this cluster uploaded the head, so no rollback can lie between. */
-    bool is_witnessed = s->known.ids[0] == measured.id && s->known.revision >= head && head > 0;
+    bool is_same_run = f->has_head && f->head.run_id != 0 && f->head.run_id == s->known.run_id;
+    bool is_witnessed =
+        s->known.ids[0] == measured.id && (s->known.revision >= head || is_same_run) && head > 0;
     return is_continuable(s) && !f->comparison.is_refuted &&
            ((f->has_head && f->comparison.is_proven) || is_witnessed || is_adoptable(s, &measured));
 }
