@@ -2,7 +2,7 @@
 """Compares the throughput, latency, CPU and memory of Cairn and etcd on one machine.
 
 Each benchmark (a "row") runs against etcd and Cairn alternately, --pairs times, and reports medians. --only selects
-rows by name or substring (--only 'put,list'), and --list prints the names. A full run takes about an hour, and
+rows by name or substring (--only 'put,list'), and --list prints the names. A full run takes about two hours, and
 --quick takes three minutes.
 
 The reference is etcd 3.7 if Go or CAIRN_REFERENCE provides it, and Debian's etcd otherwise. Its version is printed.
@@ -494,6 +494,7 @@ def options():
     ap.add_argument('--only', default='', help='a row name, or comma-separated substrings of row names')
     ap.add_argument('--pairs', type=positive(int), default=3, help='runs per server and row (%(default)s)')
     ap.add_argument('--secs', type=positive(float), default=1.5, help='duration of each run (%(default)s)')
+    ap.add_argument('--tail-secs', type=positive(int), default=900, help='duration of each run of "tail latency" (%(default)s)')
     ap.add_argument('--rt', choices=('never', 'single', 'always'), default='single', help='real-time priority (%(default)s)')
     ap.add_argument('--mib', type=positive(int), default=512, help="store size for the background I/O row (%(default)s)")
     ap.add_argument('--slow-disk', action='store_true', help="background I/O row: Cairn only, on a simulated disk (TMPDIR=/dev/shm)")

@@ -1,8 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
 """Rows of bench.py with Go clients: the traffic of Kubernetes (kube_load/), and etcd's own `benchmark` tool.
 
-Both run against three members, except the compaction of an idle member. Every run is printed, in the order etcd / Cairn.
+Both run against three members, except the compaction of an idle member. Kubernetes uses mutual TLS.
+Every run is printed, in the order etcd / Cairn.
 """
+import concurrent.futures
 import contextlib
 import json
 import os
@@ -13,11 +15,14 @@ import subprocess
 import time
 
 import reference
+from cairn_test import Skip
+from process_faults import throttle
 
 HERE = pathlib.Path(__file__).resolve().parent
 HANG_S = 1200
 STEADY, COMPACTING, LIST, SATURATED = ('kube: 1,000 updates/s', 'kube: 1,000 updates/s during a compaction', 'kube: paged list',
                                        'kube: saturated updates')
+LIGHT, THROTTLED, TAIL = 'kube: light load', 'kube: 500 write IOPS', 'tail latency'
 IDLE = 'kube: maintenance of an idle member'
 TOOL = {'etcd benchmark: put': ['put', '--key-size=32', '--val-size=256', '--key-space-size=10000'],
         'etcd benchmark: txn-put': ['txn-put', '--key-size=32', '--val-size=256', '--key-space-size=10000'],
@@ -26,13 +31,17 @@ TOOL = {'etcd benchmark: put': ['put', '--key-size=32', '--val-size=256', '--key
 SIZES = {False: {'objects': 50_000, 'secs': 15, 'steady_secs': 43, 'deleted': 1_000_000, 'requests': 100_000},
          True: {'objects': 10_000, 'secs': 3, 'steady_secs': 3, 'deleted': 100_000, 'requests': 10_000}}
 # The highest ratio to etcd that each figure should have.
-GOALS = {(STEADY, 'device KB per op and member'): 1, (STEADY, 'CPU us per op'): 0.5, (LIST, 'CPU us per op'): 1 / 3,
+GOALS = {(STEADY, 'device KB per op and member'): 1, (STEADY, 'CPU us per op'): 0.5, (LIST, 'later lists, CPU us per pod'): 0.5,
+         (LIGHT, 'idle, on average, CPU ms per s'): 0.5, (LIGHT, '10 updates/s, during a pass, CPU ms per s'): 0.5,
+         (LIGHT, '10 updates/s, between passes, CPU ms per s'): 0.5,
          (SATURATED, 'CPU us per op'): 1, (IDLE, 'compaction, s'): 0.5}
+# The schedule of src/member/integrity/divergence_check.h: its first pass, its speed, and the share of the time that it runs.
+FIRST_PASS_S, PASS_BYTES_PER_S, PASS_SHARE = 10, 4e6, 0.2
 SETTLE_S = 1  # for the last commit of the database
 
 
 def names():
-    return [STEADY, LIST, SATURATED, COMPACTING, IDLE, *TOOL]
+    return [LIGHT, LIST, SATURATED, STEADY, COMPACTING, TAIL, THROTTLED, IDLE, *TOOL]
 
 
 def device_bytes(directory):
@@ -89,7 +98,7 @@ class Kube:
         """Starts kube_load, and yields a function that lets it run and returns its result."""
         program = reference.build_go_client(self.bench.t.build, HERE / 'kube_load', 'kube-load')
         command = [program, f'-endpoints={self.tools.endpoints_of(cluster)}', f'-objects={self.sizes["objects"]}',
-                   f'-duration={self.sizes["secs"]}s', *args]
+                   f'-certs={cluster.certs}', f'-duration={self.sizes["secs"]}s', *args]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as p:
             def run():
                 out = p.communicate('\n', timeout=HANG_S)[0]
@@ -106,14 +115,81 @@ class Kube:
         with self.client(cluster, *args) as run:
             return self.measure(cluster, run)
 
+    @staticmethod
+    def restart(cluster):
+        for m in cluster.members:
+            m.stop()
+        cluster.start()
+
+    def cpu_ms_per_s(self, cluster, run):
+        begin, cpu = time.monotonic(), self.tools.cpu_of(cluster)
+        run()
+        return 1000 * (self.tools.cpu_of(cluster) - cpu) / (time.monotonic() - begin)
+
+    def run_light(self, cluster):
+        """A restart starts a pass of Cairn's divergence check at a known time. etcd is measured at the same times."""
+        self.restart(cluster)
+        begin, figures = time.monotonic() + FIRST_PASS_S + SETTLE_S, {}
+        pass_s = 1.1 * self.sizes['objects'] * 6000 / PASS_BYTES_PER_S
+        for when, at in (('during a pass', begin), ('between passes', begin + pass_s)):
+            with self.client(cluster, '-rate=10', 'update') as run:
+                time.sleep(max(0, at - time.monotonic()))
+                figures[f'idle, {when}'] = self.cpu_ms_per_s(cluster, lambda: time.sleep(self.sizes['secs']))
+                figures[f'10 updates/s, {when}'] = self.cpu_ms_per_s(cluster, run)
+        figures['idle, on average'] = PASS_SHARE * figures['idle, during a pass'] + (1 - PASS_SHARE) * figures['idle, between passes']
+        return {f'{name}, CPU ms per s': value for name, value in figures.items()}
+
+    def light_row(self):
+        """The machine is nearly idle, so both servers run at the same time."""
+        runs = Runs(self.bench, LIGHT)
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            for _ in range(self.bench.args.pairs):
+                for label, figures in zip(self.bench.servers, pool.map(self.run_light, self.bench.servers.values())):
+                    runs.add(label, figures)
+        runs.report()
+
+    def run_lists(self, _, cluster):
+        self.restart(cluster)
+        first, *later = (self.load(cluster, 'list') for _ in range(6))
+        return {'first list, CPU us per pod': first['CPU us per op'], 'peak MiB': later[-1]['peak MiB'],
+                'later lists, CPU us per pod': statistics.mean(r['CPU us per op'] for r in later)}
+
+    def warm_up(self, cluster):
+        """Writes until every member has purged or recycled a WAL segment."""
+        for _ in range(0 if self.bench.args.quick else 40):
+            if not any(list(m.data_dir.glob(f'member/wal/{0:016}-*')) for m in cluster.members):
+                return
+            self.run_once(SATURATED, cluster)
+        print('  no WAL segment has been recycled yet')
+
+    def tail_row(self):
+        """Runs once: both servers at 1,000 updates/s, then Cairn at half of its maximum. A failed request ends the run."""
+        secs = self.sizes['secs'] if self.bench.args.quick else self.bench.args.tail_secs
+        half = round(self.run_once(SATURATED, self.bench.servers['cairn'])['ops/s'] / 2)
+        for label, rate in (('etcd', 1000), ('cairn', 1000), ('cairn', half)):
+            cluster = self.bench.servers[label]
+            r = self.load(cluster, f'-rate={rate}', f'-duration={secs}s', f'-compact-every={secs / 3}s', 'update')
+            self.bench.report(TAIL, f'{label}, {rate} updates/s for {secs} s', [f'{name}: {value:.1f}' for name, value in r.items()])
+            self.bench.compact(cluster)
+
+    def throttled_row(self):
+        """Gives each member its own limit, as its own volume would. With cgroup v1, only synchronous writes count."""
+        try:
+            for cluster in self.bench.servers.values():
+                for pid in self.tools.pids_of(cluster):
+                    throttle(self.bench.t, 'write', 500).write_text(str(pid))
+        except Skip as e:
+            print(f'{THROTTLED}: skipped: {e}')
+            return
+        self.row(THROTTLED, self.run_once)
+
     def run_once(self, name, cluster):
-        if name == LIST:
-            figures = self.load(cluster, 'list')
-            del figures['device KB per op and member']
-            return figures
+        if name == STEADY:
+            self.warm_up(cluster)
         if name == COMPACTING:  # creates the history to compact
             self.load(cluster, '-rate=0', 'update')
-        option = {STEADY: f'-duration={self.sizes["steady_secs"]}s', SATURATED: '-rate=0', COMPACTING: '-compact'}[name]
+        option = {STEADY: f'-duration={self.sizes["steady_secs"]}s', SATURATED: '-rate=0', COMPACTING: '-compact',
+                  THROTTLED: '-rate=1000'}[name]
         figures = self.load(cluster, option, 'update')
         self.bench.compact(cluster)
         return figures
@@ -160,12 +236,16 @@ def run(bench, tools, binaries, chosen):
     bench.is_rt = False
     kube = Kube(bench, tools)
     if workloads := [name for name in chosen if name != IDLE and name not in TOOL]:
-        bench.start_group(binaries, 3, False, 'kube')
+        bench.start_group(binaries, 3, True, 'kube')
         for cluster in bench.servers.values():
             with kube.client(cluster, 'fill') as fill:
                 fill()
+        special = {LIGHT: kube.light_row, TAIL: kube.tail_row, THROTTLED: kube.throttled_row}
         for name in workloads:
-            kube.row(name, kube.run_once)
+            if name in special:
+                special[name]()
+            else:
+                kube.row(name, kube.run_lists if name == LIST else kube.run_once)
     if IDLE in chosen:
         bench.start_fresh(binaries)
         kube.row(IDLE, kube.run_idle)

@@ -10,7 +10,6 @@ import fcntl
 import itertools
 import json
 import os
-import pathlib
 import queue
 import signal
 import struct
@@ -21,9 +20,10 @@ import time
 import history
 import name_server
 import network
-from cairn_test import HANG_S, Skip, until
+from cairn_test import HANG_S, until
 from cluster import Cluster
 from network import host, ip
+from process_faults import throttle
 
 LEASES, WRITE_INTERVAL_MS, WRITE_TIMEOUT_MS = 12, 200, 10000
 TUNSETIFF, TAP_FLAGS = 0x400454ca, 0x1002
@@ -184,21 +184,6 @@ class Lab:
             for function, fd in ((receive, source), (send, target)):
                 threading.Thread(target=function, args=(fd, packets), daemon=True).start()
 
-    def throttle_reads(self, per_s):
-        """Returns the cgroup.procs file of a new cgroup whose reads from the test's disk are limited."""
-        device = pathlib.Path('/sys/dev/block/{}:{}'.format(*(f(self.t.dir.stat().st_dev) for f in (os.major, os.minor)))).resolve()
-        v1 = pathlib.Path('/sys/fs/cgroup/blkio')
-        group = (v1 if v1.exists() else v1.parent) / self.t.dir.name
-        try:
-            disk = ((device.parent if (device / 'partition').exists() else device) / 'dev').read_text().strip()
-            group.mkdir()
-            self.t.at_end.append(group.rmdir)
-            name, limit = ('blkio.throttle.read_iops_device', per_s) if v1.exists() else ('io.max', f'riops={per_s}')
-            (group / name).write_text(f'{disk} {limit}')
-        except OSError as e:
-            raise Skip(f'this kernel or container does not support I/O throttling: {e}') from e
-        return group / 'cgroup.procs'
-
 
 def measure(t, function, lab_options, **options):
     with contextlib.ExitStack() as stack:
@@ -242,7 +227,7 @@ def election_on_slow_disks(lab, secs=20):
 @fault('Disks serve 20 reads per second; 20 MB are uncached and read; a member restarts', finding='disk_slow')
 def slow_reads(lab):
     lab.fill(20)
-    procs = lab.throttle_reads(20)
+    procs = throttle(lab.t, 'read', 20)
     lab.other.kill()
     lab.other.prefix = ['sh', '-c', f'echo $$ >{procs} && exec "$@"', 'sh', *lab.other.prefix]
     for m in lab.cluster.members:

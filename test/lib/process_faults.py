@@ -1,4 +1,6 @@
 """Faults inside one server process: a wrong clock, failpoints and lost files."""
+import os
+import pathlib
 import shutil
 import urllib.error
 import urllib.request
@@ -44,3 +46,19 @@ def failpoint_request(port, method, path, body=None):
             return r.status, r.read().decode()
     except urllib.error.HTTPError as e:
         return e.code, e.read().decode()
+
+
+def throttle(t, kind, per_s):
+    """Returns the cgroup.procs file of a new cgroup whose requests of one kind, 'read' or 'write', to the test's disk are limited."""
+    device = pathlib.Path('/sys/dev/block/{}:{}'.format(*(f(t.dir.stat().st_dev) for f in (os.major, os.minor)))).resolve()
+    v1 = pathlib.Path('/sys/fs/cgroup/blkio')
+    group = (v1 if v1.exists() else v1.parent) / f'{t.dir.name}-{len(t.at_end)}'
+    try:
+        disk = ((device.parent if (device / 'partition').exists() else device) / 'dev').read_text().strip()
+        group.mkdir()
+        t.at_end.append(group.rmdir)
+        name, limit = (f'blkio.throttle.{kind}_iops_device', per_s) if v1.exists() else ('io.max', f'{kind[0]}iops={per_s}')
+        (group / name).write_text(f'{disk} {limit}')
+    except OSError as e:
+        raise Skip(f'this kernel or container does not support I/O throttling: {e}') from e
+    return group / 'cgroup.procs'

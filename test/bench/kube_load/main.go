@@ -12,6 +12,8 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -33,9 +35,9 @@ const (
 	podPrefix   = "/registry/pods/"
 	leaseBytes  = 500
 	podBytes    = 5 << 10
-	podShare    = 5   // one update in five is a pod
-	pageObjects = 500 // kubectl's page size
-	workers     = 200 // each owns a share of the objects, so no two updates conflict
+	podShare    = 5     // one update in five is a pod
+	pageObjects = 10000 // of kube-apiserver's watch cache
+	workers     = 200   // each owns a share of the objects, so no two updates conflict
 	hangTimeout = 10 * time.Minute
 )
 
@@ -45,6 +47,8 @@ var (
 	rate      = flag.Int("rate", 1000, "updates per second; 0: as many as possible")
 	duration  = flag.Duration("duration", 15*time.Second, "of the updates")
 	compact   = flag.Bool("compact", false, "compact after the first tenth of the updates")
+	certs     = flag.String("certs", "", "directory with ca.crt, client.crt and client.key")
+	interval  = flag.Duration("compact-every", 0, "compact to the revision of one interval ago, as kube-apiserver does")
 	text      = makeText()
 	clients   []*clientv3.Client // one per member
 	ctx       context.Context
@@ -210,6 +214,13 @@ func runWorker(worker int, begin time.Time, state []*mvccpb.KeyValue) (latencies
 	}
 }
 
+func compactPeriodically(revision int64) {
+	for at := *interval; at > 0 && at < *duration; at += *interval {
+		time.Sleep(*interval)
+		revision = must(clients[0].Compact(ctx, revision+1)).Header.Revision
+	}
+}
+
 func update() map[string]any {
 	all := must(clients[0].Get(ctx, "/registry/", clientv3.WithPrefix(), clientv3.WithKeysOnly()))
 	first, state := all.Header.Revision, make([]*mvccpb.KeyValue, 2**objects)
@@ -233,6 +244,7 @@ func update() map[string]any {
 			must(clients[0].Compact(ctx, first))
 		})
 	}
+	background.Go(func() { compactPeriodically(first) })
 	inParallel(workers, func(worker int) { perWorker[worker] = runWorker(worker, begin, state) })
 	latencies := slices.Concat(perWorker...)
 	result := summary(len(latencies), begin, latencies)
@@ -257,10 +269,13 @@ func main() {
 		log.Fatalf("usage: kube_load [flags] fill|update|list, with at least %d objects", workers)
 	}
 	var cancel context.CancelFunc
-	ctx, cancel = context.WithTimeout(context.Background(), hangTimeout)
+	ctx, cancel = context.WithTimeout(context.Background(), *duration+hangTimeout)
 	defer cancel()
+	config := &tls.Config{RootCAs: x509.NewCertPool(),
+		Certificates: []tls.Certificate{must(tls.LoadX509KeyPair(*certs+"/client.crt", *certs+"/client.key"))}}
+	config.RootCAs.AppendCertsFromPEM(must(os.ReadFile(*certs + "/ca.crt")))
 	for _, endpoint := range strings.Split(*endpoints, ",") {
-		clients = append(clients, must(clientv3.New(clientv3.Config{Endpoints: []string{endpoint}})))
+		clients = append(clients, must(clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, TLS: config})))
 	}
 	fmt.Println(string(must(json.Marshal(run()))))
 }
