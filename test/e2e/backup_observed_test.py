@@ -12,10 +12,11 @@ import time
 import pytest
 
 import bolt_file
+import reference
 from backups import keys, put, quiet_second, repository, restore_error, restored, rfc3339, server, uploader, utl
 from bolt_file import db, forge
 from cairn_test import Skip, until
-from cluster import Cluster, UnverifiedPeer
+from cluster import Cluster
 from conditions import expect_condition
 from process_faults import clock_ahead
 
@@ -198,19 +199,19 @@ def test_a_base_backup_that_is_due_on_a_wrong_member(t, corrupt):
 
 
 def test_an_outvoted_member_reports_it(t):
-    """Without peer extensions, as among etcd members, only the vote compares the data."""
+    """Among etcd members, only the vote compares the data."""
     path, url = repository(t)
     c = Cluster(t)
-    c.members = [UnverifiedPeer(c, m.name, args=['--peer-auto-tls']) for m in c.members]
+    for m in c.members[1:]:
+        m.binary = reference.programs(t.build, '3.7')['etcd']
     c.start()
     c.ctl('put', 'k', VALUE)
     c.assert_equal()
     wrong = c.members[0]
     wrong.stop()
     change_value(wrong)
-    wrong.args += ['--backup-to', url, '--backup-interval', '1s']
+    wrong.args = ['--backup-to', url, '--backup-interval', '1s']
     wrong.start()
-    c.ctl('move-leader', wrong.name)
     expect_condition(wrong, 'data_outvoted')
     assert not bases(path)
 
@@ -255,7 +256,7 @@ def test_uploads_of_a_diverged_member_are_distrusted(t, corrupt):
         [record] = path.glob('0*/log/distrust-*')
         err = restore_error(t, url, '--to', suspect)
         assert 'is not trusted' in err and record.name in err, err
-        _, err, rc = utl(t, 'log', url, 'b', ok=False)
+        _, err, rc = utl(t, 'log', 'b', url, ok=False)
         assert rc != 0 and record.name in err, err
         record.unlink()
         assert keys(restored(t, url, '--to', suspect)) == ['a', 'b', 'k']

@@ -18,7 +18,7 @@ import pytest
 
 from backups import Writer, cluster, newest
 from cairn_test import HANG_S, until
-from cluster import Cluster, UnverifiedPeer
+from cluster import Cluster, Member
 from tiny_s3 import KEYS, TinyS3
 
 
@@ -238,6 +238,14 @@ def test_verified_after_a_restart(t):
     c.members[0].args = ['--backup-interval', '1s']
     c.start()
     until('a verification', lambda: 'checked' in status(c.members[0])[1])
+
+
+class UnverifiedPeer(Member):
+    """Peer TLS without client certificates: members do not share their backup status."""
+
+    @property
+    def peer_url(self):
+        return f'https://127.0.0.1:{self.peer_port}'
 
 
 def test_members_that_do_not_share_their_status(t):

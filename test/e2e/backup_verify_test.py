@@ -54,7 +54,7 @@ def test_the_next_status_shows_the_result_of_a_check(t):
     c.ctl('put', 'a', '1')
     until('a result', lambda: list(repository.glob('*/check/*')), 2 * HANG_S)
     until('green', lambda: c.ctl('backup', 'status', ok=False)[2] == 0)
-    [base] = repository.glob('*/image/*')
+    [base] = repository.glob('*/image/*/*')
     base.write_bytes(base.read_bytes()[:-9] + b'corrupted')
     assert utl(t, 'check', url, ok=False)[2] == 1
     out, _, rc = c.ctl('backup', 'status', '-w', 'json', ok=False)

@@ -58,14 +58,6 @@ class Member(Server):
         return super().start(wait=False, **kw)
 
 
-class UnverifiedPeer(Member):
-    """Peer TLS without client certificates: members do not share their backup status."""
-
-    @property
-    def peer_url(self):
-        return f'https://127.0.0.1:{self.peer_port}'
-
-
 class Cluster:
     """Members m1 to m<size>, not yet started.
 
