@@ -8,6 +8,8 @@ import subprocess
 import urllib.error
 import urllib.request
 
+import pytest
+
 import bolt_file
 from bolt_file import db, forge
 from cairn_test import HANG_S, Skip, until
@@ -202,3 +204,23 @@ def test_a_leader_with_an_unread_corrupt_page_does_not_block_a_follower(t):
     lagging.start()
     c.wait([lagging]).assert_equal([lagging, other])
     assert 'detected corrupt pages' in leader.log() and leader.log().count('sending database snapshot') <= 8
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize('is_wrong', [False, True])
+def test_among_members_of_the_previous_release(t, is_wrong):
+    """They know only SHA-256 digests."""
+    c = Cluster(t)
+    new, *old = c.members
+    for m in old:
+        m.binary = t.previous_release()
+    c.start()
+    c.ctl('put', 'k', 'the value that was written')
+    c.assert_equal()
+    if is_wrong:
+        new.stop()
+        forge(db(new), b'the value that was written')
+        new.start()
+        expect_condition(new, 'data_diverged')
+    for m in old if is_wrong else c.members:
+        until('a pass', lambda m=m: 'stored data matches' in m.log())

@@ -4,6 +4,7 @@
 #include <openssl/evp.h>
 
 #include "base/assert.h"
+#include "base/bytes.h"
 #include "base/thread_role.h"
 
 enum { SHA256_YIELD_BYTES = 16 << 10 }; /* about 0.1 ms on a CPU without SHA instructions */
@@ -78,4 +79,31 @@ void sha256_finish(struct sha256 *s, uint8_t out[SHA256_BYTES])
     unsigned n = SHA256_BYTES;
     ensure(EVP_DigestFinal_ex((EVP_MD_CTX *)(void *)s, out, &n) == 1 && n == SHA256_BYTES);
     EVP_MD_CTX_free((EVP_MD_CTX *)(void *)s);
+}
+
+struct gmac *gmac_create(void)
+{
+    static const uint8_t zeros[16];
+    EVP_CIPHER_CTX *ctx = EVP_CIPHER_CTX_new();
+    ensure(ctx != NULL && EVP_EncryptInit_ex(ctx, EVP_aes_128_gcm(), NULL, zeros, zeros) == 1);
+    return (struct gmac *)(void *)ctx;
+}
+
+void gmac_update(struct gmac *g, const void *data, size_t len)
+{
+    int n;
+    ensure(len <= INT32_MAX);
+    ensure(len == 0 ||
+           EVP_EncryptUpdate((EVP_CIPHER_CTX *)(void *)g, NULL, &n, data, (int)len) == 1);
+}
+
+uint64_t gmac_finish(struct gmac *g)
+{
+    EVP_CIPHER_CTX *ctx = (EVP_CIPHER_CTX *)(void *)g;
+    uint8_t tag[16];
+    int n;
+    ensure(EVP_EncryptFinal_ex(ctx, tag, &n) == 1);
+    ensure(EVP_CIPHER_CTX_ctrl(ctx, EVP_CTRL_GCM_GET_TAG, sizeof(tag), tag) == 1);
+    EVP_CIPHER_CTX_free(ctx);
+    return load_le64(tag);
 }

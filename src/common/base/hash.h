@@ -32,4 +32,13 @@ void sha256_update(struct sha256 *s, const void *data, size_t len);
 /* Writes the digest to `out` and frees `s`. */
 void sha256_finish(struct sha256 *s, uint8_t out[SHA256_BYTES]);
 
+struct gmac;
+/* Starts AES-128-GMAC with a key and nonce of zeros. That is a checksum against accidents, not against forgery. It is several
+ * times as fast as SHA-256, and unrelated to CRC-32C. gmac_finish frees it. */
+struct gmac *gmac_create(void);
+/* Adds at most INT32_MAX bytes. */
+void gmac_update(struct gmac *g, const void *data, size_t len);
+/* Returns the first 8 bytes of the tag as a little-endian number, and frees `g`. */
+uint64_t gmac_finish(struct gmac *g);
+
 #endif

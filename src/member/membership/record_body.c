@@ -67,7 +67,7 @@ int record_body_next(struct slice *rest, struct slice *key, struct slice *value)
     return err;
 }
 
-enum { DIGEST_FIELDS = 6 };
+enum { DIGEST_FIELDS = 7 };
 
 static int varints_decode(struct slice body, uint64_t out[DIGEST_FIELDS])
 {
@@ -85,6 +85,7 @@ void digest_request_encode(struct buf *out, const struct digest_request *r)
     wire_append_u64(out, 1, (uint64_t)r->from_main);
     wire_append_u64(out, 2, (uint64_t)r->from_sub);
     wire_append_u64(out, 3, (uint64_t)r->last_rev);
+    wire_append_u64(out, 4, r->algorithm);
 }
 
 int digest_request_decode(struct slice body, struct digest_request *out)
@@ -93,7 +94,8 @@ int digest_request_decode(struct slice body, struct digest_request *out)
     if (varints_decode(body, n) != 0 || n[1] == 0 || (n[1] | n[2] | n[3]) > INT64_MAX) {
         return ERR_MALFORMED;
     }
-    *out = (struct digest_request){(int64_t)n[1], (int64_t)n[2], (int64_t)n[3]};
+    *out = (struct digest_request){(int64_t)n[1], (int64_t)n[2], (int64_t)n[3],
+                                   n[4] == DIGEST_GMAC ? DIGEST_GMAC : DIGEST_SHA256};
     return 0;
 }
 
@@ -104,6 +106,7 @@ void digest_response_encode(struct buf *out, const struct digest_response *r)
     wire_append_u64(out, 3, (uint64_t)r->rev);
     wire_append_u64(out, 4, (uint64_t)r->compaction);
     wire_append_u64(out, 5, r->hash);
+    wire_append_u64(out, 6, r->algorithm);
 }
 
 int digest_response_decode(struct slice body, struct digest_response *out)
@@ -112,6 +115,6 @@ int digest_response_decode(struct slice body, struct digest_response *out)
     if (varints_decode(body, n) != 0 || n[1] == 0 || n[3] > INT64_MAX) {
         return ERR_MALFORMED;
     }
-    *out = (struct digest_response){n[1], n[2], (int64_t)n[3], (int64_t)n[4], n[5]};
+    *out = (struct digest_response){n[1], n[2], (int64_t)n[3], (int64_t)n[4], n[5], n[6]};
     return 0;
 }

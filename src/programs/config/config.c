@@ -615,13 +615,12 @@ static uint64_t memory_share(const struct flags *f, uint64_t divisor, uint64_t m
     return u64_min(u64_max(share, 4 << 20), max);
 }
 
-/* The default is a twelfth of the memory limit, so that the branch pages of a large database, about
- * 1 % of the file, stay cached. The cache grows only when pages are read again. */
+/* The kernel caches the same pages, so a larger default gains little (docs/internals/benchmarks.md). */
 static size_t page_cache_size(const struct flags *f)
 {
     uint64_t configured = flag_uint(f, FLAG_ID_PAGE_CACHE);
     uint64_t part =
-        u64_max(memory_share(f, 12, SIZE_MAX), memory_share(f, 8, LIMIT_PAGE_CACHE_BYTES));
+        u64_max(memory_share(f, 12, 384 << 20), memory_share(f, 8, LIMIT_PAGE_CACHE_BYTES));
     return (size_t)(configured != 0 ? configured : part);
 }
 

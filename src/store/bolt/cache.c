@@ -13,10 +13,6 @@ enum { USAGE_MAX = 2, CLOCK_STEPS_MAX = 128, SHRINK_STEPS = 4096, RELEASE_STEPS 
  * third visit. */
 enum { CLOCK_STEPS_PER_VICTIM = 8, CLOCK_STEPS_MIN = USAGE_MAX + 2 };
 
-/* A read from the kernel's page cache takes about 2 us, a disk read about 100 us. The former raises
- * the limit by only this fraction of the frame's size. */
-enum { CHEAP_READ_DIVISOR = 8 };
-
 /* ---- frames ---- */
 
 struct bolt_frame *frame_create(uint64_t id, uint64_t page_count, size_t len)
@@ -144,10 +140,12 @@ static void evict(struct cache *c, size_t need, struct list *victims)
 {
     size_t steps_max = c->frames.len * (USAGE_MAX + 1);
     size_t steps = 0;
-    size_t found = 0;
+    size_t found = 0, referenced = 0;
     ensure(c->limit <= c->budget);
     steps_max = steps_max < c->steps ? steps_max : c->steps;
     while (c->bytes + need > clock_capacity(c) && steps < steps_max && c->bytes > 0) {
+        const struct bolt_frame *next = LIST_ENTRY(list_first(&c->clock), struct bolt_frame, node);
+        referenced += atomic_load_explicit(&next->refs, memory_order_relaxed) > 1 ? 1 : 0;
         struct bolt_frame *f = clock_step(c);
         if (f != NULL) {
             list_push_back(victims, &f->node);
@@ -155,9 +153,9 @@ static void evict(struct cache *c, size_t need, struct list *victims)
         }
         steps++;
     }
-    if (steps > found * CLOCK_STEPS_PER_VICTIM) {
+    if (2 * referenced > steps && steps > found * CLOCK_STEPS_PER_VICTIM) {
         c->steps = c->steps / 2 < CLOCK_STEPS_MIN ? CLOCK_STEPS_MIN : c->steps / 2;
-    } else if (found > 0 && c->steps < CLOCK_STEPS_MAX) {
+    } else if (steps > 0 && c->steps < CLOCK_STEPS_MAX) {
         c->steps *= 2;
     }
 }
@@ -167,10 +165,9 @@ static void evict(struct cache *c, size_t need, struct list *victims)
 static void limit_raise(struct cache *c, size_t size, enum cache_use use)
 {
     size_t left = c->budget - c->limit;
-    size_t more = use == CACHE_CHEAP_READ ? size / CHEAP_READ_DIVISOR : size;
     ensure(c->limit <= c->budget);
     if (c->bytes + size > c->limit) {
-        more = more < left ? more : left;
+        size_t more = size < left ? size : left;
         c->limit += more;
         c->temporary_bytes += use == CACHE_TEMPORARY ? more : 0;
     }

@@ -52,7 +52,7 @@ enum cache_use {
     CACHE_SCAN, /* kept only if there is free space */
     /* needed again soon, then never: raises the limit until cache_release_temporary */
     CACHE_TEMPORARY,
-    /* read from the kernel's page cache: raises the limit slightly if the cache is full; not
+    /* read from the kernel's page cache: like CACHE_DISK_READ, but not
      * inserted if another thread holds the mutex */
     CACHE_CHEAP_READ,
     /* read from the disk: raises the limit by the frame's size if the cache is full */

@@ -18,7 +18,7 @@ enum {
 };
 
 struct mvcc_digest {
-    uint64_t hash; /* the first 8 bytes of a SHA-256; independent of the page checksums */
+    uint64_t hash; /* independent of the page checksums */
     int64_t rev;   /* the newest revision in the file */
     /* The finished compaction that has removed records from the chunk; 0 if the chunk lies above all
      * compactions; MVCC_DIGEST_COMPACTING while records are being removed. */
@@ -26,10 +26,11 @@ struct mvcc_digest {
     struct backend_rev next; /* the start of the next chunk; main is 0 after the last one */
 };
 
-/* Hashes the chunk that starts at `from` and has no revision above `last_rev`.
+/* Hashes the chunk that starts at `from` and has no revision above `last_rev`. The hash is GMAC (base/hash.h), or else the
+ * first 8 bytes of a SHA-256, which is all that 0.3.0 knows.
  *
  * Returns ERR_CORRUPT, ERR_MALFORMED or ERR_IO if it cannot be read. Thread: any that may block. */
 MUST_USE int mvcc_digest_read(struct bolt_tx *tx, struct backend_rev from, int64_t last_rev,
-                              struct mvcc_digest *out);
+                              bool uses_gmac, struct mvcc_digest *out);
 
 #endif

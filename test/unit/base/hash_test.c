@@ -30,10 +30,22 @@ static void test_crc32c_implementations_agree(void **state)
     assert_int_equal(crc32c(0, "123456789", 9), 0xe3069283);
 }
 
+/* Members compare this value. The expected one is from `openssl mac`. */
+static void test_gmac_is_stable(void **state)
+{
+    (void)state;
+    struct gmac *g = gmac_create();
+    gmac_update(g, "1234", 4);
+    gmac_update(g, NULL, 0);
+    gmac_update(g, "56789", 5);
+    assert_int_equal(gmac_finish(g), 0x8da5c6b446417c10);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_crc32c_implementations_agree),
+        cmocka_unit_test(test_gmac_is_stable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

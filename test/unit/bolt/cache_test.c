@@ -51,6 +51,20 @@ static void test_referenced_pages_may_exceed_the_bound(void **state)
     cache_deinit(&c);
 }
 
+/* After a list, every page is recently used, and the hand needs three rounds to find a victim. */
+static void test_recently_used_pages_keep_the_bound(void **state)
+{
+    (void)state;
+    struct cache c;
+    cache_init(&c, (size_t)MORE * PAGE_BYTES);
+    for (uint64_t id = 1; id < 3 * (uint64_t)MORE; id++) {
+        frame_unref(insert(&c, id));
+        frame_unref(cache_get(&c, id));
+        assert_true(c.bytes < c.budget + c.budget / 20);
+    }
+    cache_deinit(&c);
+}
+
 /* A compaction reads every page once. Afterwards the cache must use no more memory than before. */
 static void test_temporary_growth_is_released(void **state)
 {
@@ -137,6 +151,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_referenced_pages_may_exceed_the_bound),
+        cmocka_unit_test(test_recently_used_pages_keep_the_bound),
         cmocka_unit_test(test_temporary_growth_is_released),
         cmocka_unit_test(test_held_pages_stay_until_released),
         cmocka_unit_test(test_scan_evicts_nothing),
