@@ -11,6 +11,7 @@ import { max, meanOf, quantileOf, sum } from './metrics.js';
 const POLL_INTERVAL_MS = 2000;
 const CHART_SPAN_MS = 3600000;
 const REPORT_INTERVAL_MS = 5000;
+const REPORT_DUE_MS = 3000;
 const FSYNC = 'etcd_disk_wal_fsync_duration_seconds';
 const SCOPE = 'This page shows the conditions of one member. To check the whole cluster, run `cairnctl console`.';
 const STYLES = { critical: 'bad', warning: 'warn', note: 'note' };
@@ -128,8 +129,10 @@ export class Overview {
 
   async refresh() {
     const start = Date.now();
+    // A report waits for members that hang. A healthy verdict must not stay on the page meanwhile.
+    const overdue = setTimeout(() => this.isHealthy && this.drawHeadline('new', 'Checking', 'Some members are slow to respond.'), REPORT_DUE_MS);
     try {
-      const state = await (this.context.cairnctl ? queryCluster() : queryMember());
+      const state = await (this.context.cairnctl ? queryCluster() : queryMember()).finally(() => clearTimeout(overdue));
       const { findings, own, families } = state;
       this.render(this.notices, findings, () => findings.filter((f) => !f.caused_by).map((f) => this.notice(f, findings)));
       if (!own) throw Object.assign(new Error(), { code: 0 });
@@ -215,6 +218,7 @@ export class Overview {
   }
 
   drawHeadline(style, title, text) {
+    this.isHealthy = style === 'good';
     document.title = `${title} – Cairn`;
     this.render(this.head, [style, title, text], () => [el('h1', { class: style }, title), el('p', { class: 'muted' }, text)]);
   }

@@ -160,13 +160,19 @@ def test_locked_out_client(t):
     watcher.stdout.readline()
     _, err, rc = s.tool('auth', 'enable', ok=False)
     assert rc == 1 and '"kube-apiserver" is connected' in err and t.run([*api, 'get', 'a']), err
+    s.tool('user', 'add', 'kube-apiserver', '--no-password')
+    s.tool('role', 'add', 'empty')
+    s.tool('user', 'grant-role', 'kube-apiserver', 'empty')
+    assert s.tool('auth', 'enable', ok=False)[2] == 1
     s.tool('auth', 'enable', '--force')
     for _ in range(5):
         t.run([*api, 'get', 'a'], ok=False)
     assert 'kube-apiserver' in expect_condition(s, 'client_locked_out', http, s.tool)[0]['what']
-    s.tool('user', 'add', 'kube-apiserver', '--no-password')
     s.tool('user', 'grant-role', 'kube-apiserver', 'root')
     assert t.run([*api, 'get', 'a']) and 'client_locked_out' not in active_conditions(http)
+    certs.cert('api', 'kube-apiserver', days=0)
+    until('it is rejected', lambda: t.run([*api, '--command-timeout=1s', 'get', 'a'], ok=False) and 'client_certificate_expired' in active_conditions(http))
+    expect_condition(s, 'client_certificate_expired', http, s.tool)
 
 
 @pytest.mark.nightly

@@ -23,7 +23,8 @@ enum os_symptom {
     OS_SLOW_FSYNC,
     OS_SLOW_ROUND_TRIP, /* subject: the member */
     OS_LEADER_CHANGE,
-    OS_CLIENT_DENIED, /* subject: the common name */
+    OS_CLIENT_DENIED,  /* subject: the common name */
+    OS_CLIENT_EXPIRED, /* subject: the remote address */
     OS_SYMPTOM_COUNT
 };
 

@@ -28,6 +28,9 @@ static void reject(struct net_tls *t, const char *reason)
         return;
     }
     s->is_rejected = true;
+    if (s->profile->on_expired != NULL && tls_conn_peer_has_expired(s->conn)) {
+        s->profile->on_expired(s->peer);
+    }
     struct buf ips = BUF_INIT, dns = BUF_INIT;
     const char *msg = s->profile->is_peer ? "rejected connection on peer endpoint"
                                           : "rejected connection on client endpoint";

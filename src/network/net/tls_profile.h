@@ -25,6 +25,8 @@ struct net_tls_profile {
     bool is_peer;     /* server: logged as "peer endpoint" */
     /* server: the certificate must match the remote address, as in etcd */
     bool checks_address;
+    void (*on_expired)(
+        const char *address); /* server: a certificate was rejected as expired; may be NULL */
     /* Peer listener: true if it also accepts the certificates of clients, so a verified certificate
      * does not prove that the sender is a member. A reload may change this from any thread. */
     atomic_bool admits_clients;

@@ -240,6 +240,11 @@ static int fail_ssl(struct tls_conn *t)
     return fail(t, t->is_server ? ERR_MALFORMED : client_failure(t, reason));
 }
 
+bool tls_conn_peer_has_expired(const struct tls_conn *t)
+{
+    return t->verdict == TLS_VERIFY_EXPIRED;
+}
+
 /* ---- handshake callbacks ---- */
 
 static bool supports_version(const struct tls_config *conf, unsigned v)

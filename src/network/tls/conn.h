@@ -42,6 +42,8 @@ void tls_conn_destroy(struct tls_conn *t);
  * handshake or record error, ERR_ACCESS if a check after the handshake failed, or ERR_CLOSED after
  * an earlier failure. */
 MUST_USE int tls_conn_feed(struct tls_conn *t, struct slice bytes, struct buf *in, struct buf *out);
+/* Returns true if the handshake failed because the peer's certificate is outside its validity period. */
+bool tls_conn_peer_has_expired(const struct tls_conn *t);
 /* Encrypts the parts into full records and appends them to `out`. Returns ERR_CLOSED if the
  * connection is not ready or has failed, or ERR_MALFORMED if OpenSSL fails. */
 MUST_USE int tls_conn_encrypt(struct tls_conn *t, const struct slice *parts, size_t count,

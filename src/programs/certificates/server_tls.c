@@ -6,6 +6,7 @@
 #include "base/url.h"
 #include "os/os.h"
 #include "certificates/renewal.h"
+#include "os/symptoms.h"
 #include "tls/cipher.h"
 #include "tls/selfcert.h"
 
@@ -473,6 +474,11 @@ static int open_client_context(struct server_tls *t, const struct config *c, str
     return err;
 }
 
+static void on_client_expired(const char *address)
+{
+    os_symptom_add(OS_CLIENT_EXPIRED, 0, address);
+}
+
 static void make_client_sources(struct server_tls *t, struct config *c)
 {
     struct tls_context *ctx = t->contexts[CONTEXT_CLIENT];
@@ -480,6 +486,7 @@ static void make_client_sources(struct server_tls *t, struct config *c)
     net_tls_profile_init(&t->client_http_source, ctx);
     net_tls_profile_init(&t->metrics_source, ctx);
     t->client_source.alpn = "h2";
+    t->client_source.on_expired = on_client_expired;
     t->client_http_source.alpn = "http/1.1";
     t->metrics_source.alpn = "http/1.1";
     t->metrics_source.checks_address = !flag_bool(c->flags, FLAG_ID_CLIENT_SKIP_SAN_VERIFICATION);

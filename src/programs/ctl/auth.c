@@ -56,22 +56,33 @@ static int create_root_role(struct ctl *c, struct client *client)
                                       &etcdserverpb__auth_user_grant_role_response__descriptor);
 }
 
-static bool has_role(struct ctl *c, struct client *client, struct slice user)
+static bool role_has_permission(struct ctl *c, struct client *client, char *name)
 {
-    struct buf body = BUF_INIT, reply = BUF_INIT;
-    Etcdserverpb__AuthUserGetResponse r;
-    wire_append_bytes(&body, 1, user);
-    bool has = ctl_rpc(c, client, "/etcdserverpb.Auth/UserGet", CTL_RETRYABLE, buf_slice(&body),
-                       &reply) == 0 &&
-               ctl_unpack(c, &etcdserverpb__auth_user_get_response__descriptor, buf_slice(&reply),
-                          &r.base) == 0 &&
-               r.n_roles > 0;
-    buf_deinit(&body);
-    buf_deinit(&reply);
-    return has;
+    Etcdserverpb__AuthRoleGetRequest request = ETCDSERVERPB__AUTH_ROLE_GET_REQUEST__INIT;
+    Etcdserverpb__AuthRoleGetResponse r;
+    request.role = name;
+    return strcmp(name, "root") == 0 ||
+           (ctl_rpc_pb(c, client, "/etcdserverpb.Auth/RoleGet", CTL_RETRYABLE, &request.base,
+                       &etcdserverpb__auth_role_get_response__descriptor, &r.base, NULL) == 0 &&
+            r.n_perm > 0);
 }
 
-/* Prints the member's connected certificates that have no role. Returns true if one of them is not
+static bool has_permission(struct ctl *c, struct client *client, struct slice user)
+{
+    Etcdserverpb__AuthUserGetRequest request = ETCDSERVERPB__AUTH_USER_GET_REQUEST__INIT;
+    Etcdserverpb__AuthUserGetResponse r;
+    request.name = ctl_cstr(c, user);
+    int rc = ctl_rpc_pb(c, client, "/etcdserverpb.Auth/UserGet", CTL_RETRYABLE, &request.base,
+                        &etcdserverpb__auth_user_get_response__descriptor, &r.base, NULL);
+    for (size_t i = 0; rc == 0 && i < r.n_roles; i++) {
+        if (role_has_permission(c, client, r.roles[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Prints the member's connected certificates that have no permission. Returns true if one of them is not
  * the caller's, who can go on with --user. */
 static bool locked_out_print(struct ctl *c, struct client *cluster, const Etcdserverpb__Member *m)
 {
@@ -90,10 +101,11 @@ static bool locked_out_print(struct ctl *c, struct client *cluster, const Etcdse
     }
     for (size_t i = 0; i < r.n_certificates; i++) {
         struct slice name = wire_pb_slice(r.certificates[i]);
-        if (!slice_equal_cstr(name, "root") && !has_role(c, cluster, name)) {
+        if (!slice_equal_cstr(name, "root") && !has_permission(c, cluster, name)) {
             buf_append_cstr(&c->err, "The certificate ");
             gocompat_quote(&c->err, name);
-            buf_printf(&c->err, " is connected to %s, but is not a user with a role.\n", m->name);
+            buf_printf(&c->err, " is connected to %s, but is not a user with a permission.\n",
+                       m->name);
             has_others = has_others || !slice_equal(name, wire_pb_slice(r.caller));
         }
     }

@@ -308,25 +308,29 @@ static void member_endpoints(struct ctl *c, struct slice settings, const struct 
 /* root can read the member's CA key anyway, so the certificate grants it nothing new. */
 static int use_member(struct ctl *c)
 {
-    struct buf text = BUF_INIT, ignored = BUF_INIT;
+    struct buf text = BUF_INIT, error = BUF_INIT;
     struct join_list list = {0};
     struct ctl_config config = {0};
     int rc = ctl_service_file_read(c, MEMBER_SETTINGS_FILE, &text);
     const char *dir = ctl_cstr(c, member_settings_find(buf_slice(&text), "CAIRN_PKI_DIR"));
     if (rc == 0 && dir[0] != '\0' &&
         join_list_parse(ctl_cstr(c, member_settings_find(buf_slice(&text), "CAIRN_JOIN")), &list,
-                        &ignored) == 0) {
+                        &error) == 0) {
         member_endpoints(c, buf_slice(&text), &list, &config);
         join_list_deinit(&list);
         config.cacert = ctl_pki_path(c, "%s/ca.crt", dir);
         rc = use_file(c, MEMBER_SETTINGS_FILE, &config);
+    } else if (error.len > 0) {
+        buf_printf(&c->config_note,
+                   "Configuration file: " MEMBER_SETTINGS_FILE " (not used: CAIRN_JOIN: %s)\n",
+                   buf_cstr(&error));
     }
     if (rc == 0 && config.cacert != NULL && are_endpoints_listed(c, &config) &&
         !is_identity_given(c) && !is_given(c, "password")) {
         rc = ctl_pki_act_as_root(c, dir);
     }
     buf_wipe(&text);
-    buf_deinit(&ignored);
+    buf_deinit(&error);
     return rc;
 }
 

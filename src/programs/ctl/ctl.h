@@ -55,6 +55,7 @@ struct ctl {
     struct buf config_note; /* a line that names the configuration file; empty without one */
     const char *const *environ_list;
     bool is_etcd_name;       /* invoked as etcdctl; print only what etcdctl prints */
+    int connect_cause;       /* with `advice`: why the first endpoint is not connected, or 0 */
     bool targets_one_member; /* advice must not suggest another member */
     bool is_quiet;           /* exit with fail.rc, but print no "Error:" line */
     int transient_err;       /* ctl_rpc retries this error for up to a minute; 0 for none */

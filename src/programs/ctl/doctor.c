@@ -79,6 +79,7 @@ static const struct {
     {"alarm_nospace", "quota_nearly_full quota_usage_high"},
     {"corrupt_pages_unrepaired", "corrupt_pages_found"},
     {"data_outvoted", "data-differs"},
+    {"ca_mismatch", "no_leader " OF_AN_ABSENCE},
     {"client_locked_out", ""},
     {"snapshot_slow", "member_unreachable packet_loss network_slow learner_catching_up "
                       "member_lagging " OF_AN_ABSENCE},
@@ -267,7 +268,11 @@ static void put_placeholder(struct buf *out, const struct doctor_state *s,
     case 'T': condition_expiry_text(out, f->value); break;
     case 'Z': put_replacement(out, s, m); break;
     case 'R': buf_append_cstr(out, m->failure); break;
-    case 'A': buf_append_cstr(out, m->advice); break;
+    case 'A':
+        buf_append_cstr(out, m->connect_cause == ERR_REFUSED && doctor_etcd_count(s) > 0
+                                 ? "Start the member's service on that machine, such as `etcd`."
+                                 : m->advice);
+        break;
     case 'L': put_lost_disk_advice(out, s, m); break;
     case 'E': buf_append_cstr(out, m->endpoint); break;
     case 'W': buf_append_cstr(out, m->version); break;
@@ -405,6 +410,9 @@ static void put_consequences(struct buf *out, const struct doctor_state *s,
     if (names.count > 0) {
         buf_append_cstr(&text, "Consequences (details with -w json): ");
         strv_join(&text, &names, ", ");
+        buf_append_cstr(&text, lacks_quorum(s) && strv_contains(&names, "no_leader")
+                                   ? ". No queried member has a quorum, so writes fail."
+                                   : "");
         buf_printf(out, "%*s", INDENT, "");
         put_wrapped(out, buf_slice(&text));
     }

@@ -62,6 +62,7 @@ struct doctor_member {
     const char *peer_url; /* its first peer URL, or "" */
     const char *failure;  /* details of `absence`, or "" */
     const char *advice;   /* remedy for `failure` */
+    int connect_cause;    /* the ERR_* code of a failed connection, or 0 */
     const char *version;  /* as reported, such as "3.7.1" */
     bool is_started;      /* it has published its client URLs, or it responded */
     bool is_learner;

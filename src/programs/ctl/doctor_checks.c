@@ -5,6 +5,7 @@
 #include <math.h>
 #include <string.h>
 
+#include "base/err.h"
 #include "ctl/doctor.h"
 
 enum { DEFRAG_MIN_BYTES = 100 << 20 };
@@ -127,6 +128,11 @@ static double missing_votes(const struct doctor_state *s)
     size_t responding;
     size_t voters = doctor_voters(s, &responding);
     size_t quorum = voters / 2 + 1;
+    for (const struct doctor_member *m = s->members; m < s->members + s->count; m++) {
+        /* A member that objects to a certificate, or shows one, is running. */
+        responding += m->id != 0 && !m->is_learner && m->connect_cause <= ERR_CERT_UNTRUSTED &&
+                      m->connect_cause >= ERR_OWN_CERT_REJECTED;
+    }
     return voters == 0 ? NAN : (double)quorum - (double)responding;
 }
 

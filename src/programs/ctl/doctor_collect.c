@@ -116,6 +116,7 @@ static struct doctor_probe *probe_endpoint(struct doctor_collector *col, const s
     *s = (struct doctor_probe){
         .endpoint = ctl_cstr(c, urls[0]), .failure = "", .advice = "", .clock_offset_s = NAN};
     buf_clear(&c->advice);
+    c->connect_cause = 0;
     if (ctl_connect_to(c, urls, count, &s->client) != 0) {
         s->client = NULL;
         s->failure = arena_copy_text(c, &c->fail.text);
@@ -126,12 +127,17 @@ static struct doctor_probe *probe_endpoint(struct doctor_collector *col, const s
         s->failure = arena_copy_text(c, &c->error.text);
         detect_restore(c, s);
     }
+    s->connect_cause = c->connect_cause;
     /* The hint for a timeout is to run `doctor`, which is no help here. */
     s->advice = s->client == NULL || !client_endpoint_at(s->client, 0).is_up || was_denied(c)
                     ? arena_copy_text(c, &c->advice)
                     : "Read its log, and check the CPU and the disk of its machine.";
     if (s->client == NULL && c->user != NULL && c->fail.rc == CLI_RC_BAD_CONNECTION &&
         (c->error.code == GRPC_DEADLINE_EXCEEDED || c->error.code == GRPC_UNAVAILABLE)) {
+        if (s->connect_cause == 0) {
+            s->advice = "The login failed. It needs a quorum, so check that a majority of the "
+                        "members is running.";
+        }
         detect_restore_without_login(c, s, urls, count);
     }
     return s;
@@ -346,6 +352,7 @@ static void member_init(struct doctor_member *m, struct doctor_probe *s)
         m->absence = s->absence;
         m->failure = s->failure;
         m->advice = s->advice;
+        m->connect_cause = s->connect_cause;
         m->is_etcd = s->is_denying_etcd;
     }
 }

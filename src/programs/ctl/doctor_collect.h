@@ -31,6 +31,7 @@ struct doctor_probe {
     enum doctor_absence absence;                /* why `status` is NULL */
     const char *failure;                        /* "" if `status` is set */
     const char *advice;
+    int connect_cause;
     struct slice metrics;  /* body of /metrics; empty if unavailable */
     double metrics_at_s;   /* local Unix time at which they were requested */
     double clock_offset_s; /* positive if its clock is ahead; NAN if unknown */

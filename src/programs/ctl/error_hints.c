@@ -19,7 +19,9 @@ struct cause {
     "  Pass a client certificate signed by a CA in the server's --trusted-ca-file:\n"              \
     "  --cert=FILE --key=FILE\n"
 #define SPEAK_TLS "  If the server uses TLS, use https:// in --endpoints and pass --cacert=FILE.\n"
-#define PLAIN_TEXT "  Use http:// in --endpoints, and omit --cacert, --cert and --key.\n"
+#define PLAIN_TEXT                                                                                 \
+    "  Use http:// in --endpoints, and omit --cacert, --cert and --key.\n"                         \
+    "  If the member should use TLS, check whether another program has its port.\n"
 #define CHECK_ROUTE                                                                                \
     "  Check the address, that the machine is up, and that no firewall rejects the port.\n"
 #define CHECK_NETWORK                                                                              \

@@ -55,6 +55,7 @@ static void explain(struct ctl *c, const struct client *client, struct slice ser
         }
     }
     t->endpoints = list;
+    c->connect_cause = t->count > 0 && !list[0].is_up ? list[0].cause : 0;
     error_hint_explain(t, text, &c->advice);
     /* Cairn's own errors are already readable, so print them without the gRPC prefix. */
     if (text->len == 0 && slice_has_prefix(server_text, SLICE_LIT(CAIRN_PREFIX))) {

@@ -78,6 +78,7 @@ static const struct {
     {OS_FEW_DESCRIPTORS, CONDITION_FILE_DESCRIPTORS_HIGH, 10, 1, 0, ""},
     {OS_LEADER_CHANGE, CONDITION_FREQUENT_LEADER_CHANGES, 900, HEALTH_LEADER_CHANGES + 1, 0, ""},
     {OS_CLIENT_DENIED, CONDITION_CLIENT_LOCKED_OUT, 60, 5, 0, "its common name is "},
+    {OS_CLIENT_EXPIRED, CONDITION_CLIENT_CERTIFICATE_EXPIRED, 180, 3, 0, "from "},
 };
 
 static void collect_symptoms(const struct server *s, struct condition_set *set)

@@ -11,6 +11,7 @@
 
 #include <cmocka.h>
 
+#include "base/err.h"
 #include "ctl/doctor.h"
 
 #define SEE "          See docs/troubleshooting/doctor.md#"
@@ -350,6 +351,19 @@ static bool advice_contains(const struct doctor_check *check, const char *text)
     return has;
 }
 
+static void a_wrong_ca_is_no_lost_quorum(void **s)
+{
+    (void)s;
+    make_healthy();
+    members[1].has_status = members[2].has_status = false;
+    members[1].connect_cause = members[2].connect_cause = ERR_REFUSED;
+    doctor_evaluate(&state, &found);
+    assert_string_equal(found.items[0].check->identifier, "quorum_lost");
+    members[1].connect_cause = ERR_CERT_UNTRUSTED;
+    doctor_evaluate(&state, &found);
+    assert_string_equal(found.items[0].check->identifier, "member_unreachable");
+}
+
 static void advice_without_a_quorum_needs_none(void **s)
 {
     (void)s;
@@ -481,6 +495,7 @@ int main(void)
         cmocka_unit_test(findings_print_as_text_and_json),
         cmocka_unit_test(expired_certificates_print_their_age),
         cmocka_unit_test(every_template_expands),
+        cmocka_unit_test(a_wrong_ca_is_no_lost_quorum),
         cmocka_unit_test(advice_without_a_quorum_needs_none),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
