@@ -12,7 +12,6 @@ import time
 import pytest
 
 import bolt_file
-import reference
 from backups import keys, put, quiet_second, repository, restore_error, restored, rfc3339, server, uploader, utl
 from bolt_file import db, forge
 from cairn_test import Skip, until
@@ -164,6 +163,41 @@ def test_a_takeover_after_a_compaction_keeps_the_timeline(t):
     assert len(list(path.glob('0*'))) == 1 and keys(restored(t, url)) == ['a', 'b', 'c', 'd']
 
 
+@pytest.mark.nightly
+def test_a_leftover_member_proves_nothing_to_a_restored_one(t):
+    path, url = repository(t)
+    c = Cluster(t, args=['--backup-to', url, '--backup-interval', '1s'])
+    first, second, leftover = c.members
+    leftover.args = ['--election-timeout=20000', '--initial-election-tick-advance=false']
+    put(c.start(), 'a')
+    first.ctl('snapshot', 'save', 's.db')
+    head = put(c, 'lost1', 'lost2')
+    time.sleep(3)  # members poll each other every 2 s
+
+    def restore(m):
+        shutil.rmtree(m.data_dir)
+        t.run([t.reference('3.7')['etcdutl'], 'snapshot', 'restore', 's.db', '--data-dir', m.data_dir, '--name', m.name,
+               '--initial-cluster', c.initial_cluster(), '--initial-cluster-token', c.token, '--initial-advertise-peer-urls', m.peer_url])
+    second.kill()
+    first.kill()
+    restore(first)
+    restore(second)
+    first.start()
+    time.sleep(3)
+    leftover.kill()
+    restore(leftover)
+    away = path.rename(t.dir / 'away')
+    second.start()
+    leftover.start()
+    c.wait()
+    for key in 'bcde':
+        c.ctl('put', key, '1')
+    c.ctl('compact', '--physical', str(head))
+    away.rename(path)
+    put(c, 'f')
+    assert keys(restored(t, url)) == keys(c)
+
+
 # ---- a base backup counts only if a majority agrees with its hash ----
 
 def change_value(m):
@@ -203,7 +237,7 @@ def test_an_outvoted_member_reports_it(t):
     path, url = repository(t)
     c = Cluster(t)
     for m in c.members[1:]:
-        m.binary = reference.programs(t.build, '3.7')['etcd']
+        m.binary = t.reference('3.7')['etcd']
     c.start()
     c.ctl('put', 'k', VALUE)
     c.assert_equal()
@@ -212,6 +246,7 @@ def test_an_outvoted_member_reports_it(t):
     change_value(wrong)
     wrong.args = ['--backup-to', url, '--backup-interval', '1s']
     wrong.start()
+    c.wait()
     expect_condition(wrong, 'data_outvoted')
     assert not bases(path)
 

@@ -221,6 +221,6 @@ def test_among_members_of_the_previous_release(t, is_wrong):
         new.stop()
         forge(db(new), b'the value that was written')
         new.start()
-        expect_condition(new, 'data_diverged')
+        until('the difference', lambda: 'differs from the majority' in new.log())
     for m in old if is_wrong else c.members:
         until('a pass', lambda m=m: 'stored data matches' in m.log())

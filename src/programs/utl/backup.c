@@ -299,6 +299,10 @@ static int verify_report(struct backup_cmd *c, const struct backup_verify_result
                    " are present and unchanged. Their content is encrypted and was not verified; "
                    "add --backup-key to compare it with the members' hash\n",
                    v->revision);
+    } else if (info->seal.has_hmac && c->fetch.trust.key_count == 0) {
+        buf_append_cstr(
+            c->error,
+            "; the members ignore this result, so repeat the check with the authentication key");
     } else {
         buf_append_cstr(c->error, err == 0 ? "; a running cluster reads this result within 10 "
                                              "minutes and starts a new base backup"

@@ -259,6 +259,18 @@ static void count_miss(struct election_peer *p)
     }
 }
 
+/* A restored member may meet a leftover of the old cluster under the same cluster ID. A peer's
+ * uploads are this cluster's only if both members complete linearizable reads. */
+static void timeline_learn(struct agent_election *e, const struct backup_member_state *peer)
+{
+    struct backup_uploader_stats st;
+    backup_uploader_stats(e->uploader, &st);
+    bool is_witness = st.is_current && peer->is_eligible;
+    backup_uploader_learn_timeline(e->uploader, peer->timeline_id,
+                                   is_witness ? peer->timeline_revision : 0,
+                                   is_witness ? peer->run_id : 0, peer->has_point);
+}
+
 static void on_response(void *arg, const struct net_response *a)
 {
     struct election_peer *p = arg;
@@ -283,9 +295,7 @@ static void on_response(void *arg, const struct net_response *a)
         p->response_ms = now_ms(e);
         compare_repository(e, p);
         if (!p->has_other_repo) {
-            backup_uploader_learn_timeline(e->uploader, p->state.timeline_id,
-                                           p->state.timeline_revision, p->state.run_id,
-                                           p->state.has_point);
+            timeline_learn(e, &p->state);
         }
         p->was_distrusted = report.needs_distrust && !p->has_other_repo &&
                             (p->was_distrusted || distrust_member(e->distrust, p->id));

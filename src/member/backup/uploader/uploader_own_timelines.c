@@ -138,7 +138,8 @@ void backup_uploader_learn_timeline(struct backup_uploader *s, uint64_t timeline
                       (is_from_uploader && s->state != UPLOADER_ACTIVE);
     if (timeline_id != 0 && is_current) {
         uploader_known_advance(s, timeline_id, revision);
-        if (s->state != UPLOADER_ACTIVE && (is_from_uploader || s->known.run_id == 0)) {
+        if (run_id != 0 && s->state != UPLOADER_ACTIVE &&
+            (is_from_uploader || s->known.run_id == 0)) {
             s->known.run_id = run_id;
         }
     }
