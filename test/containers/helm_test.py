@@ -108,7 +108,10 @@ def test_lint(t, values):
 
 
 def test_invalid_values_are_rejected(t):
-    for values, error in [('replicas=4', 'replicas'), ('replicas=0', 'replicas'), ('replicaCount=3', 'replicaCount'),
+    for values, error in [('replicas=4', 'replicas'), ('replicas=0', 'replicas'), ('replicas=5,replicaCount=3', 'differ'),
+                          ('auth.rbac.create=true', 'authentication'), ('auth.rbac.allowNoneAuthentication=false', 'authentication'),
+                          ('auth.client.secureTransport=true', 'client'), ('tls.mode=none,peer.secureTransport=true', 'need TLS'),
+                          ('service.port=80', 'port'), ('image.repository=milvusdb/etcd', "to Cairn's"),
                           ('tls.mode=off', 'mode'), ('tls.mode=cert-manager', 'Set tls.issuer.name'),
                           ('storage.generation=null', 'generation'), ('backup.restore=lastest', 'restore'),
                           ('tls.mode=null', 'mode'), ('settings.CAIRN_JOIN=a', 'sets CAIRN_JOIN itself')]:
@@ -254,6 +257,40 @@ def test_a_subchart_added_by_an_upgrade_bootstraps(t):
     r.sh('helm install app ./app; mkdir app/charts; cp -rL contrib/helm/cairn app/charts')
     r.sh('helm upgrade app ./app --wait --set cairn.tls.mode=none,cairn.replicas=1,cairn.settings.CAIRN_COMPATIBILITY_VERSION=3.5')
     assert '"version":"3.5.' in r.sh('kubectl exec app-cairn-0 -- cairnctl endpoint status -w json')
+
+
+# For each parent chart, the kinds of values that it sets, and the address that it derives.
+PARENTS = {
+    'apisix': ('service.port=2379 prefix=/a timeout=30 auth.rbac.create=false auth.tls.enabled=false containerSecurityContext.enabled=false',
+               'apisix-etcd.default.svc.cluster.local'),
+    'milvus': ('name=etcd pdb.create=false service.peerPort=2380 auth.token.enabled=false persistence.size=1Gi livenessProbe.enabled=true '
+               'autoCompactionMode=revision autoCompactionRetention=1000', 'milvus-etcd-0.milvus-etcd-headless.default.svc.cluster.local'),
+    'mayastor': ('localpvScConfig.enabled=true client.secureTransport=false auth.rbac.allowNoneAuthentication=true volumePermissions.enabled=true '
+                 'podAntiAffinityPreset=hard extraEnvVars[0].name=ETCD_LOG_LEVEL extraEnvVars[0].value=warn', 'mayastor-etcd')}
+
+
+def test_as_the_subchart_etcd(t):
+    r = Release(t)
+    r.node.write('/srv/app/Chart.yaml', json.dumps({'apiVersion': 'v2', 'name': 'app', 'version': '1.0.0',
+                                                    'dependencies': [{'name': 'cairn', 'alias': 'etcd', 'version': '*'}]}))
+    page = (ROOT / 'docs/how-to/helm.md').read_text()
+    r.node.write('/srv/app/values.yaml', re.search(r'^etcd:\n(  .*\n)+', page, re.M)[0].replace('registry.example.com', '""'))
+    r.sh('mkdir app/charts; cp -rL contrib/helm/cairn app/charts')
+    for name, (values, host) in PARENTS.items():
+        values = ','.join(f'etcd.{v}' for v in [*values.split(), 'replicaCount=1', 'resources.limits.memory=256Mi'])
+        r.sh(f"helm install {name} ./app --wait --set '{values}'")
+        r.node.wait_for(f'cairnctl --endpoints={host}:2379 put a 1')
+        assert all(rule['from'] for rule in r.k.get(f'networkpolicy {name}-etcd')['spec']['ingress'])
+
+
+def test_installation_without_cairnctl(t):
+    r = Release(t, extraVolumes=[{'name': 'more', 'emptyDir': {}}], extraVolumeMounts=[{'name': 'more', 'mountPath': '/more'}],
+                affinity={'podAntiAffinity': {}})
+    r.sh(*blocks('Create the Secrets without cairnctl'))
+    r.sh(blocks('Install')[1])
+    r.sh('kubectl exec cairn-0 -- cairnctl snapshot save /more/a.db')
+    assert {'name': 'ETCD_AUTO_COMPACTION_RETENTION', 'value': '1h'} in r.k.get('pod cairn-0')['spec']['containers'][0]['env']
+    assert 'image: "mirror.example.com/cairn:' in template(t, '--set=global.imageRegistry=mirror.example.com')
 
 
 def test_required_anti_affinity_puts_one_member_on_a_node(t):

@@ -7,6 +7,7 @@ replicas: 3
 bootstrap: true
 
 image:
+  registry: "" # precedes the repository; global.imageRegistry overrides it
   repository: cairn
   tag: "" # default: the chart's version
   pullPolicy: IfNotPresent
@@ -19,7 +20,7 @@ tls:
   # Cannot change after the installation.
   #   pki           Secrets with the files of `cairnctl pki init`
   #   cert-manager  certificates from `issuer`
-  #   none          plain HTTP. Every pod that can reach the Service has full access, unless you enable authentication.
+  #   none          plain HTTP. Every pod in networkPolicy.clients has full access, unless you enable authentication.
   mode: pki
   secret: "" # for pki: has the files of pki/member; default: NAME-pki
   adminSecret: "" # for pki: has admin.pem; default: NAME-admin
@@ -42,22 +43,32 @@ backup:
   credentialsSecret: "" # a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Not needed with an IAM role.
   restore: latest # what happens when all volumes are empty: latest restores the backup, and refuse waits
 
+# How much history to keep. Set it to "" if a client compacts, as kube-apiserver does, or if settingsSecret sets it.
+autoCompactionRetention: 1h
+autoCompactionMode: periodic # or revision
+
+# Who may connect, as the `from` entries of a NetworkPolicy. With TLS and two empty lists, there is no policy.
+networkPolicy:
+  clients: [] # for example, all pods of the namespace: [{podSelector: {}}]
+  monitoring: [] # the same for the metrics port
+
 # More settings, as variables. For example:
-#   ETCD_AUTO_COMPACTION_RETENTION: 1h
 #   ETCD_QUOTA_BACKEND_BYTES: 4294967296
 settings: {}
 settingsSecret: "" # a Secret with more variables, such as CAIRN_STANDBY_PASSWORD
 mountSecrets: [] # names of Secrets, whose files appear in /etc/cairn/secrets/NAME
+extraVolumes: [] # for example, NFS for a backup
+extraVolumeMounts: []
 
-# A member sizes its caches from the memory limit.
+# A member sizes its caches from the memory limit. Kubernetes requests as much.
 resources:
   requests:
     cpu: 100m
-    memory: 1Gi
   limits:
     memory: 1Gi
 
 antiAffinity: required # one member per node. With preferred, members may share a node and then fail together.
+affinity: {} # a podAntiAffinity here replaces that rule
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

@@ -1,10 +1,24 @@
 {{/* The name of the StatefulSet and of the client Service. */}}
 {{- define "cairn.name" -}}
 {{- $name := ternary .Release.Name (printf "%s-%s" .Release.Name .Chart.Name) (contains .Chart.Name .Release.Name) -}}
+{{- $name = .Values.fullnameOverride | default $name -}}
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,51}$" $name) -}}
 {{- fail (printf "%q cannot name a Service and a StatefulSet. Choose a release name that starts with a letter, has no dot and has at most 46 characters." $name) -}}
 {{- end -}}
 {{- $name -}}
+{{- end -}}
+
+{{/* A value that also has a name in Bitnami's chart. The argument is a list: our value, its default, the other value, both names. */}}
+{{- define "cairn.either" -}}
+{{- $ours := index . 0 | toString }}{{ $other := index . 2 | default $ours | toString -}}
+{{- if not (has $ours (list (index . 1) $other)) -}}
+{{- fail (printf "%s differ. Set only the second, which the parent chart may read." (index . 3)) -}}
+{{- end -}}
+{{- $other -}}
+{{- end -}}
+
+{{- define "cairn.replicas" -}}
+{{ include "cairn.either" (list .Values.replicas "3" .Values.replicaCount "replicas and replicaCount") }}
 {{- end -}}
 
 {{/* Selects the members, but not the pods of the Jobs. */}}
@@ -35,7 +49,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{/* The value of --join. */}}
 {{- define "cairn.join" -}}
-{{- range $i := until (int .Values.replicas) -}}
+{{- range $i := until (int (include "cairn.replicas" $)) -}}
 {{ if $i }},{{ end }}{{ include "cairn.name" $ }}-{{ $i }}.{{ include "cairn.domain" $ }}
 {{- end -}}
 {{- end -}}
@@ -93,8 +107,8 @@ securityContext:
   {{- $fixed := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
   {{- merge $fixed (.Values.podSecurityContext | default dict) | toYaml | nindent 2 }}
 imagePullSecrets:
-  {{- range .Values.image.pullSecrets }}
-  - name: {{ . | quote }}
+  {{- range concat .Values.image.pullSecrets ((.Values.global).imagePullSecrets | default list) }}
+  - {{ ternary (dict "name" .) . (kindIs "string" .) | toJson }}
   {{- else }} []
   {{- end }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
@@ -105,7 +119,7 @@ priorityClassName: {{ . | quote }}
 {{- end -}}
 
 {{- define "cairn.container" -}}
-image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+image: "{{ with (.Values.global).imageRegistry | default .Values.image.registry }}{{ . }}/{{ end }}{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:

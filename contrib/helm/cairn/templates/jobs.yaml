@@ -25,7 +25,7 @@ The first installation has nothing to check, and may lack the certificates. Argo
 {{- $all := printf "%s,%s://%s:2379" $endpoints (include "cairn.scheme" .) (include "cairn.serviceHost" .) }}
 {{- $isFirst := and (include "cairn.isFirst" .) (or .Release.IsUpgrade .Values.bootstrap) }}
 {{- range $action := ternary (list "rollback") (list "rollback" "upgrade") (not (empty $isFirst)) }}
-{{- $mayRepair := and (eq $action "upgrade") (ge (int $.Values.replicas) (int $installed)) }}
+{{- $mayRepair := and (eq $action "upgrade") (ge (int (include "cairn.replicas" $)) (int $installed)) }}
 ---
 apiVersion: batch/v1
 kind: Job

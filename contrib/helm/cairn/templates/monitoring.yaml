@@ -21,7 +21,7 @@ spec:
 {{- /* A missing pod has no series `up`, so two rules compare with the size. The others are limited to this release. */}}
 {{- $zero := printf "label_replace(vector(0), 'job', '%s', '', '')" $job }}
 {{- $up := printf "(sum by (job) (up{job='%s'}) or %s)" $job $zero }}
-{{- $size := int .Values.replicas }}
+{{- $size := int (include "cairn.replicas" $) }}
 {{- $own := dict "etcdMembersDown" (printf "%d - %s > 0" $size $up) "etcdInsufficientMembers" (printf "%s < %d" $up (add1 (div $size 2))) }}
 {{- $rules := .Files.Get "alerts.yml" | required "The chart lacks alerts.yml. Copy it with `cp -rL`, which follows that link." | fromYaml }}
 {{- range $rules.groups }}

@@ -24,9 +24,15 @@ spec:
     - {name: client, port: 2379, targetPort: client}
     - {name: peer, port: 2380, targetPort: peer}
     - {name: metrics, port: 2381, targetPort: metrics}
-{{- if eq .Values.tls.mode "none" }}
+{{- $policy := .Values.networkPolicy | default dict }}
+{{- if or (eq .Values.tls.mode "none") $policy.clients $policy.monitoring }}
+{{- range dig "spec" "ingress" list (lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace $name) }}
+{{- if not (or .from $policy.clients) }}
+{{- fail "The installed NetworkPolicy admits everyone, and this upgrade would lock out all clients. List them in networkPolicy.clients." }}
+{{- end }}
+{{- end }}
 ---
-{{- /* Without TLS, nothing else protects the peer port. */}}
+{{- /* Without TLS, nothing else protects the ports. A rule without `from` would admit everyone. */}}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -38,7 +44,17 @@ spec:
     matchLabels: {{- include "cairn.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    - ports: [{port: 2379}, {port: 2381}]
+    - ports: [{port: 2379}]
+      from:
+        - podSelector: {{- /* the members and the Jobs */}}
+            matchLabels: {{ omit (include "cairn.selector" . | fromYaml) "app.kubernetes.io/component" | toJson }}
+        {{- range $policy.clients }}
+        - {{ toJson . }}
+        {{- end }}
+    {{- with $policy.monitoring }}
+    - ports: [{port: 2381}]
+      from: {{ toJson . }}
+    {{- end }}
     - ports: [{port: 2380}]
       from:
         - podSelector:

@@ -27,7 +27,19 @@
 {{- $_ = set $env "CAIRN_RESTORE" $.Values.backup.restore }}
 {{- end }}
 {{- end }}
+{{- $settings := dict }}
+{{- range .Values.extraEnvVars }}
+{{- $_ = set $settings .name .value }}
+{{- end }}
 {{- range $key, $value := .Values.settings }}
+{{- $_ = set $settings $key $value }}
+{{- end }}
+{{- if not (pick $settings "ETCD_AUTO_COMPACTION_MODE" "ETCD_AUTO_COMPACTION_RETENTION" "CAIRN_STANDBY_OF") }}
+{{- with .Values.autoCompactionRetention }}
+{{- $_ = merge $env (dict "ETCD_AUTO_COMPACTION_RETENTION" . "ETCD_AUTO_COMPACTION_MODE" ($.Values.autoCompactionMode | default "periodic")) }}
+{{- end }}
+{{- end }}
+{{- range $key, $value := $settings }}
 {{- if hasKey $env $key }}
 {{- fail (printf "The chart sets %s itself. Remove it from settings." $key) }}
 {{- end }}
@@ -40,7 +52,7 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "cairn.labels" . | nindent 4 }}
 spec:
-  replicas: {{ int .Values.replicas }}
+  replicas: {{ int (include "cairn.replicas" $) }}
   serviceName: {{ $name }}-headless
   podManagementPolicy: Parallel {{- /* no member is ready before a majority runs */}}
   minReadySeconds: 5
@@ -54,16 +66,21 @@ spec:
       {{- include "cairn.pod" . | nindent 6 }}
       serviceAccountName: {{ $name }}
       affinity:
+        {{- range $kind, $rules := .Values.affinity }}
+        {{ $kind }}: {{ toJson $rules }}
+        {{- end }}
+        {{- if not (hasKey (.Values.affinity | default dict) "podAntiAffinity") }}
         podAntiAffinity:
           {{- $members := dict "matchLabels" (include "cairn.selector" . | fromYaml) }}
           {{- $node := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members }}
           {{- $zone := dict "topologyKey" "topology.kubernetes.io/zone" "labelSelector" $members }}
-          {{- if eq .Values.antiAffinity "required" }}
+          {{- if and (eq .Values.antiAffinity "required") (ne (toString .Values.podAntiAffinityPreset) "soft") }}
           requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $node }}]
           {{- end }}
           preferredDuringSchedulingIgnoredDuringExecution:
             - {weight: 100, podAffinityTerm: {{ toJson $node }}}
             - {weight: 50, podAffinityTerm: {{ toJson $zone }}}
+        {{- end }}
       containers:
         - name: cairn
           {{- include "cairn.container" . | nindent 10 }}
@@ -111,6 +128,9 @@ spec:
             {{- range $i, $secret := .Values.mountSecrets }}
             - {name: secret-{{ $i }}, mountPath: /etc/cairn/secrets/{{ $secret }}, readOnly: true}
             {{- end }}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         {{- if ne $mode "none" }}
         - name: tls
@@ -118,23 +138,28 @@ spec:
             secretName: {{ ternary (include "cairn.pkiSecret" .) (printf "%s-member-tls" $name) (eq $mode "pki") | quote }}
             defaultMode: 0440
         {{- include "cairn.adminVolume" . | nindent 8 }}
-        {{- else if not .Values.mountSecrets }} []
+        {{- else if not (or .Values.mountSecrets .Values.extraVolumes) }} []
         {{- end }}
         {{- range $i, $secret := .Values.mountSecrets }}
         - name: secret-{{ $i }}
           secret: {secretName: {{ $secret | quote }}, defaultMode: 0440}
         {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1 {{- /* Kubernetes adds these, and Argo CD would report a difference */}}
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
+        {{- with include "cairn.either" (list .Values.storage.className "" (.Values.persistence).storageClass "storage.className and persistence.storageClass") }}
         storageClassName: {{ . | quote }}
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.storage.size | quote }}
+            storage: {{ include "cairn.either" (list .Values.storage.size "8Gi" (.Values.persistence).size "storage.size and persistence.size") | quote }}
 ---
 apiVersion: v1
 kind: ServiceAccount

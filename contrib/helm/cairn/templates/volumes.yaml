@@ -12,7 +12,7 @@
 {{- end }}
 {{- end }}
 {{- range $claim, $number := $claims }}
-{{- if and $.Release.IsInstall (ge (int $number) (int $.Values.replicas)) }}
+{{- if and $.Release.IsInstall (ge (int $number) (int (include "cairn.replicas" $))) }}
 {{- fail (printf "The volume claim %s belongs to a larger cluster. Install with the earlier value of replicas, or delete the claim if its member was removed." $claim) }}
 {{- end }}
 {{- end }}
