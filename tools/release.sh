@@ -1,8 +1,8 @@
 #!/bin/sh
-# make release: builds the Debian packages, static archives, symbols, SBOMs, images and SHA256SUMS of a tagged commit.
+# make release: builds the Debian and RPM packages, static archives, symbols, SBOMs, images and SHA256SUMS of a tagged commit.
 # usage: tools/release.sh BUILD [TAG [ARCH...]]      (writes BUILD/release)
 #
-# TAG defaults to vVERSION, and the architectures to this machine's. The packages are always for this machine's
+# TAG defaults to vVERSION, and the architectures to this machine's. The Debian packages are always for this machine's
 # architecture and Debian release. BUILD/release appears only when it is complete. Nothing is tagged or published.
 set -eu
 cd "$(dirname "$0")/.."
@@ -51,6 +51,7 @@ for arch in ${*:-$native}; do
         cp "$work/$arch/dist/cairn-$version-linux-$arch.$suffix" "$work/files"
     done
     cp "$work/$arch"/dist/etcd-*-cairn-"$version-linux-$arch.oci.tar" "$work/files"
+    tools/rpm.sh "$work/files/cairn-$version-linux-$arch.tar.gz" "$work/files"
 done
 
 check_sources # the sources must not have changed during the build

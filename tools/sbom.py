@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Prints a CycloneDX software bill of materials (SBOM) for the static programs.
+"""Prints a CycloneDX software bill of materials (SBOM) for the static programs and their images.
 
 It lists the Debian source package and version of each system library that was linked in, and the libraries
 that were compiled from subprojects/. The output is deterministic.
@@ -19,6 +19,7 @@ import urllib.parse
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 # Libraries that the compiler links implicitly.
 ALWAYS = ['libc.a', 'libgcc.a']
+PUBLIC_CAS = 'ca-certificates'  # the package whose certificates the images contain
 
 
 def output(*cmd):
@@ -79,8 +80,8 @@ def main():
     version, build = sys.argv[1:3]
     release = dict(re.findall(r'^(\w+)="?([^"\n]*)', pathlib.Path('/etc/os-release').read_text(), re.M))
     distro = f'{release["ID"]}-{release.get("VERSION_ID", "")}'
-    parts = sorted({source_of(name) for name in linked_packages(build)})
-    components = [{'type': 'library', 'bom-ref': name, 'name': name, 'version': v,
+    parts = sorted({source_of(name) for name in [*linked_packages(build), PUBLIC_CAS]})
+    components = [{'type': 'file' if name == PUBLIC_CAS else 'library', 'bom-ref': name, 'name': name, 'version': v,
                    'purl': f'pkg:deb/debian/{name}@{urllib.parse.quote(v)}?arch=source&distro={distro}'}
                   for name, v in parts] + compiled_libraries()
     timestamp = datetime.datetime.fromtimestamp(int(os.environ.get('SOURCE_DATE_EPOCH', '0')), datetime.timezone.utc)

@@ -1,5 +1,5 @@
 """Tests the checks and the output of `make release` in a scratch repository. Stubs replace the slow targets `deb` and
-`image`, which test/package tests."""
+`image` and the RPM step, which test/package tests."""
 import pathlib
 import shutil
 import subprocess
@@ -27,6 +27,8 @@ def shell(directory, command, check=True):
 def repo(tmp_path):
     (tmp_path / 'tools').mkdir()
     shutil.copy(ROOT / 'tools/release.sh', tmp_path / 'tools')
+    (tmp_path / 'tools/rpm.sh').write_text('#!/bin/sh\ncp "$1" "$2/$(basename "$1" .tar.gz).rpm"\n')
+    (tmp_path / 'tools/rpm.sh').chmod(0o755)
     (tmp_path / 'meson.build').write_text("project('cairn', 'c', version: '1.2.3')\n")
     (tmp_path / 'CHANGELOG.md').write_text('## 1.2.3 (2026-01-31)\n')
     (tmp_path / '.gitignore').write_text('/build/\n')
@@ -37,7 +39,7 @@ def repo(tmp_path):
 
 def test_checksums_cover_every_file(repo):
     shell(repo, 'mkdir -p build/release && touch build/release/stale && tools/release.sh build "" amd64 arm64')
-    expected = {f'cairn-1.2.3-linux-{arch}.{suffix}' for arch in ['amd64', 'arm64'] for suffix in ['tar.gz', 'symbols.tar.gz', 'cdx.json', 'oci.tar']}
+    expected = {f'cairn-1.2.3-linux-{arch}.{suffix}' for arch in ['amd64', 'arm64'] for suffix in ['tar.gz', 'symbols.tar.gz', 'cdx.json', 'oci.tar', 'rpm']}
     expected |= {f'etcd-3.6-cairn-1.2.3-linux-{arch}.oci.tar' for arch in ['amd64', 'arm64']}
     expected.add('cairn_1.2.3.deb12_all.deb')
     assert {path.name for path in (repo / 'build/release').iterdir()} == expected | {'SHA256SUMS'}

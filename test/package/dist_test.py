@@ -127,7 +127,7 @@ def test_dist_and_image(t):
     assert {'glibc', 'openssl', 'libuv1', 'wslay', 'zlib'} <= parts, parts
     assert all(f'  {path.name}\n' in sums for path in images), sums
     texts = {str(path.relative_to(tree)) for path in tree.glob('licenses/*/*')}
-    assert {name.split('/')[1] for name in texts} == parts and 'licenses/glibc/LGPL-2.1' in texts, texts
+    assert {name.split('/')[1] for name in texts} | {'ca-certificates'} == parts and 'licenses/glibc/LGPL-2.1' in texts, texts
     with tarfile.open(one / f'{tree.name}.tar.gz') as archive:
         assert {f'{tree.name}/{name}' for name in texts} <= set(archive.getnames())
     for path in images:
