@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs etcd's own test suites, unmodified, against Cairn's programs. See README.md in this directory."""
+"""Runs etcd's own test suites and Kubernetes' storage tests, unmodified, against Cairn's programs. See README.md in this directory."""
 import argparse
 import concurrent.futures
 import json
@@ -21,6 +21,7 @@ from cairn_test import PROXY_ENV, environment
 
 TESTS_MODULE = 'go.etcd.io/etcd/tests/v3'
 ROOT_MODULE = 'go.etcd.io/etcd/v3'  # has the sample configuration file that one test reads
+KUBERNETES = ('etcd3', 'cacher')
 BUILD_TAGS = {'common': 'e2e'}  # without this tag, the suite starts no external program
 KILL_GRACE_S = 30  # Go's own timeout comes first, because it prints the stack of every goroutine
 # The shell stays as process 1 of the PID namespace. When it exits, the kernel kills all servers that the test left.
@@ -41,7 +42,9 @@ def module_directory(module):
 def build_suite(suite, directory):
     """Returns the path of the suite's test program. Builds it if it is older than the manifest."""
     program = directory / f'{suite}.test'
-    if not program.exists() or program.stat().st_mtime < (HERE / 'go.mod').stat().st_mtime:
+    if suite in KUBERNETES:  # Go's cache notices a change of the stand-in
+        go('-C', 'kubernetes', 'test', '-c', '-vet=off', '-o', str(program), f'k8s.io/apiserver/pkg/storage/{suite}')
+    elif not program.exists() or program.stat().st_mtime < (HERE / 'go.mod').stat().st_mtime:
         print(f"Building etcd's {suite} suite", flush=True)
         go('test', '-c', '-vet=off', '-tags', BUILD_TAGS.get(suite, ''), '-o', str(program), f'{TESTS_MODULE}/{suite}')
     return program

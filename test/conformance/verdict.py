@@ -7,12 +7,12 @@ import dataclasses
 import re
 import tomllib
 
-SUITES = ('e2e', 'common', 'robustness')
+SUITES = ('e2e', 'common', 'robustness', 'etcd3', 'cacher')
 # Why a test may fail or skip, and the heading of such tests in the table.
 CATEGORIES = {
     'go': 'Tests that depend on Go internals',
     'deliberate': 'Deliberate differences',
-    'upstream': 'Tests that etcd has disabled',
+    'upstream': 'Tests that do not pass with etcd either',
 }
 RESULT_LINE = re.compile(r'^ *--- (PASS|FAIL|SKIP): (\S+) \(\d+\.\d+s\)$', re.MULTILINE)
 TIMEOUT_LINE = re.compile(r'^panic: test timed out after ', re.MULTILINE)
