@@ -68,6 +68,7 @@ nav:
       - how-to/disaster-recovery.md
       - how-to/replace-member.md
       - how-to/second-site.md
+      - how-to/two-servers.md
       - how-to/undelete.md
       - how-to/repair-corruption.md
       - how-to/clone-cluster.md
