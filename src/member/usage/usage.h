@@ -9,7 +9,7 @@
  * USAGE_WEIGHT_BYTES.
  *
  * All memory is allocated at creation. Counting a put takes fewer than 200 instructions
- * (docs/internals/benchmarks.md).
+ * (`make instructions`).
  *
  * Invariant U1: without evictions, the rows of each table add up to the main thread's busy time,
  * minus unattributed_ns.
