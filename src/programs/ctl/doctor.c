@@ -410,7 +410,8 @@ static void put_consequences(struct buf *out, const struct doctor_state *s,
     if (names.count > 0) {
         buf_append_cstr(&text, "Consequences (details with -w json): ");
         strv_join(&text, &names, ", ");
-        buf_append_cstr(&text, lacks_quorum(s) && strv_contains(&names, "no_leader")
+        buf_append_cstr(&text, lacks_quorum(s) && strv_contains(&names, "no_leader") &&
+                                       strcmp(f->items[at].cause, "quorum_lost") != 0
                                    ? ". No queried member has a quorum, so writes fail."
                                    : "");
         buf_printf(out, "%*s", INDENT, "");
