@@ -92,7 +92,7 @@ def pinned_program(path, minor):
 
 def add_licenses(t, tree):
     for component in json.loads((tree / 'sbom.cdx.json').read_text())['components']:
-        if component['type'] == 'library' and not any(tree.glob(f'licenses/{component["name"]}/*')):
+        if component.get('type') != 'file' and not any(tree.glob(f'licenses/{component["name"]}/*')):
             sys.exit(f'image.py: {tree} has no license text for {component["name"]}: run make dist again')
     for directory in ['usr/share', 'usr/share/doc', DOCUMENTS]:
         t.add(directory, mode=0o755, kind=tarfile.DIRTYPE)
