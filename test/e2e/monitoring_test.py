@@ -19,8 +19,6 @@ RULES = ROOT / 'contrib/prometheus/alerts.yml'
 RUNBOOK = 'docs/troubleshooting/alerts.md'
 DASHBOARD = ROOT / 'contrib/grafana/cairn.json'
 METRIC = re.compile(r'\b(?:etcd|cairn|process|grpc_server)_\w+')
-# exported only after the first corruption; page_repair_test.py checks the new names, metrics_test.c the old ones
-CORRUPTION_METRICS = {'cairn_db_corrupt_pages_total', 'cairn_db_unrepaired_pages'}
 PANEL_SERIES_MAX = 15
 
 
@@ -83,7 +81,7 @@ def test_every_metric_is_exported(t):
     assert len(referenced) > 30, referenced
     with_tls = t.server(name='tls', args=['--peer-auto-tls', '--listen-peer-urls', f'https://127.0.0.1:{free_port()}']).start()
     exported = {name for m in [*c.members, with_tls] for name in re.findall(r'^(\w+)(?:\{.*\})? \S+$', m.get('/metrics')[1], re.M)}
-    assert referenced - exported == CORRUPTION_METRICS, referenced - exported
+    assert referenced <= exported, referenced - exported
 
 
 def start_prometheus(t, members):
