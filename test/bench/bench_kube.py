@@ -23,6 +23,7 @@ HANG_S = 1200
 STEADY, COMPACTING, LIST, SATURATED = ('kube: 1,000 updates/s', 'kube: 1,000 updates/s during a compaction', 'kube: paged list',
                                        'kube: saturated updates')
 LIGHT, THROTTLED, TAIL = 'kube: light load', 'kube: 500 write IOPS', 'tail latency'
+TAIL_RATE = 500  # updates/s; on two cores, etcd does not hold 1,000 during a compaction
 IDLE = 'kube: maintenance of an idle member'
 TOOL = {'etcd benchmark: put': ['put', '--key-size=32', '--val-size=256', '--key-space-size=10000'],
         'etcd benchmark: txn-put': ['txn-put', '--key-size=32', '--val-size=256', '--key-space-size=10000'],
@@ -163,10 +164,10 @@ class Kube:
         print('  no WAL segment has been recycled yet')
 
     def tail_row(self):
-        """Runs once: both servers at 1,000 updates/s, then Cairn at half of its maximum. A failed request ends the run."""
+        """Runs once: Cairn at half of its maximum, then both servers at TAIL_RATE. A failed request ends the run."""
         secs = self.sizes['secs'] if self.bench.args.quick else self.bench.args.tail_secs
         half = round(self.run_once(SATURATED, self.bench.servers['cairn'])['ops/s'] / 2)
-        for label, rate in (('etcd', 1000), ('cairn', 1000), ('cairn', half)):
+        for label, rate in (('cairn', half), ('cairn', TAIL_RATE), ('etcd', TAIL_RATE)):
             cluster = self.bench.servers[label]
             r = self.load(cluster, f'-rate={rate}', f'-duration={secs}s', f'-compact-every={secs / 3}s', 'update')
             self.bench.report(TAIL, f'{label}, {rate} updates/s for {secs} s', [f'{name}: {value:.1f}' for name, value in r.items()])
