@@ -6,6 +6,7 @@ exhausts the storage quota.
 import base64
 import http.client
 import json
+import re
 import threading
 import time
 
@@ -114,6 +115,11 @@ def run_scenario(t, members, inject_fault, stores):
     assert not bad, bad[:3]
     leases = stores.json('lease', 'list').get('leases', [])
     print(f'  {len(w.events)} watched, compacted at {value}, {len(leases)} leases')
+    streams = sum(int(float(n)) for m in members
+                  for n in re.findall(r'grpc_server_handled_total{.*"OK".*"RangeStream".*} (.*)', m.get('/metrics')[1]))
+    version = api.ok('GET', '/version')
+    print(f'  kube-apiserver {version["gitVersion"]}: {streams} RangeStream calls')
+    assert streams > 0 or int(version['minor']) < 37 or len(members) == 1  # a restart resets the counter
     api.process.kill()
     api.process.wait(HANG_S)
 

@@ -18,7 +18,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'lib'))
 from cairn_test import OUTER_ENV, PROXY_ENV, environment
 
-VERSIONS = ['3.5', '3.6', '3.7']  # the newest patch release of each
+VERSIONS = ['3.5', '3.6', '3.7']  # a current patch release of each
 OLD_RELEASES = ['3.5.0', '3.5.4', '3.5.9', '3.5.16', '3.6.0']  # these have bugs that leave traces in a data directory
 PROGRAMS = {'etcd': 'server', 'etcdctl': 'etcdctl', 'etcdutl': 'etcdutl'}
 
@@ -40,8 +40,12 @@ def go_build(directory, out, package):
     partial.replace(out)
 
 
+def is_stale(program, directory):
+    return program.stat().st_mtime < max(f.stat().st_mtime for f in directory.iterdir())
+
+
 def programs(build, version):
-    """Returns {'etcd': path, 'etcdctl': path, 'etcdutl': path} for one version, building missing binaries.
+    """Returns {'etcd': path, 'etcdctl': path, 'etcdutl': path} for one version, building missing and outdated binaries.
 
     The OLD_RELEASES have no etcdctl.
     """
@@ -50,7 +54,7 @@ def programs(build, version):
     bin_dir = (pathlib.Path(reference_dir) if reference_dir else build / 'interop') / f'etcd-{version}' / 'bin'
     bin_dir.mkdir(parents=True, exist_ok=True)
     for name in names:
-        if not (bin_dir / name).exists():
+        if not (bin_dir / name).exists() or not reference_dir and is_stale(bin_dir / name, HERE / f'etcd-{version}'):
             go_build(HERE / f'etcd-{version}', bin_dir / name, f'go.etcd.io/etcd/{PROGRAMS[name]}/v3')
     return {name: bin_dir / name for name in names}
 
@@ -76,8 +80,7 @@ def build_go_client(build, directory, name):
     """Returns the path of one of the Go test clients. Rebuilds it if its source is newer."""
     out = build / 'interop' / name
     out.parent.mkdir(parents=True, exist_ok=True)
-    newest = max(f.stat().st_mtime for f in directory.iterdir())
-    if not out.exists() or out.stat().st_mtime < newest:
+    if not out.exists() or is_stale(out, directory):
         go_build(directory, out, '.')
     return out
 
@@ -101,7 +104,7 @@ def main():
             print(programs(build, version)['etcd'].parent, flush=True)
         client(build)
     except Missing as e:
-        sys.exit(f'cannot build the reference programs: {e}. They need Go 1.21 or later and a module proxy.')
+        sys.exit(f'cannot build the reference programs: {e}. They need Go 1.26 or later and a module proxy.')
 
 
 if __name__ == '__main__':

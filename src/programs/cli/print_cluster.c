@@ -413,7 +413,6 @@ static void status_fields(struct printer *p, const struct print_status *row)
     print_field_u64(p->out, "Leader", s->leader);
     print_field_bool(p->out, "IsLearner", s->islearner);
     print_field_u64(p->out, "RaftIndex", s->raftindex);
-    print_field_u64(p->out, "RaftTerm", s->raftterm);
     print_field_u64(p->out, "RaftAppliedIndex", s->raftappliedindex);
     buf_append_cstr(p->out, "\"Errors\" : [");
     join(p->out, s->errors, s->n_errors, " ");

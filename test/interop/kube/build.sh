@@ -18,4 +18,6 @@ for part in $parts; do
 done
 export GOFLAGS=-mod=mod
 go get "$program@v$version"
-go build -o "$out" "$program"
+IFS=. read -r major minor _ <<<"$version"
+v=k8s.io/component-base/version
+go build -ldflags="-s -w -X $v.gitVersion=v$version -X $v.gitMajor=$major -X $v.gitMinor=$minor" -o "$out" "$program"
