@@ -49,6 +49,7 @@ class Installed(Run):
         for name in rejoining:
             self.at(name, run.expect(f'Waiting for .*{name}.* Run on each: (.*)\n')[1])
         print(output := run.wait())
+        assert '--without is not' not in output
         return output
 
     @contextlib.contextmanager

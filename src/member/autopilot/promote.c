@@ -60,11 +60,12 @@ static void on_response(void *arg, const struct net_response *response)
     p->request = NULL;
     arena_init(&arena, 0);
     autopilot_response_decode(response, p->urls.items[0], &arena, &r);
+    bool has_reached_cluster = response->err == 0 && response->status == 200;
     if (r.is_removed) {
         a->options.on_removed(a->options.arg);
     } else if (r.member_id == 0 && p->is_caught_up) {
         refusal_record(p, r.reason);
-    } else if (self_of(a) == NULL && autopilot_leader(a) == NULL) {
+    } else if (!has_reached_cluster && self_of(a) == NULL && autopilot_leader(a) == NULL) {
         log_warn(
             "this machine was admitted, but has not received the member list. If its cluster was "
             "lost or restored, stop it, move its data directory aside, and start it again",

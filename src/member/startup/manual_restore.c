@@ -121,7 +121,9 @@ int manual_open(struct manual_restore *m, const struct manual_restore_options *o
     struct startup *st = m->st = startup_create(&member, &m->unused_result, error);
     ensure(st->facts.has_join_list);
     st->staging = startup_manual_staging(st);
-    strv_split(&m->without, member.without, ',');
+    if (member.without[0] != '\0') {
+        strv_split(&m->without, member.without, ',');
+    }
     machine_add(&st->machines, st->member->name, member.peer_urls->items[0]);
     int err = machines_add(st, slice_cstr(st->member->initial_cluster));
     err = err != 0 ? err : startup_prepare(st, false);
