@@ -94,7 +94,7 @@ deps:
 
 ## clean          remove the build directories
 clean:
-	@rm -rf build build-whole build-static* build-asan build-asan-server build-tsan build-cov build-fuzz build-mutants
+	@rm -rf build build-whole build-static* build-asan build-asan-server build-tsan build-cov build-fuzz* build-mutants
 
 ### Test
 
@@ -176,6 +176,16 @@ chaos: programs
 	@$(if $(ETCD_MEMBERS),go -C test/interop/etcd-3.7 build -o $(abspath $(BUILD))/chaos/etcd go.etcd.io/etcd/server/v3)
 	@exec $(BUILD)/chaos/chaos -bin $(BUILD)/bin -etcd $(BUILD)/chaos/etcd -out $(BUILD)/chaos/$(SEED)-$$(date +%Y%m%d-%H%M%S) \
 	  -seed $(SEED) -duration $(SECS)s -members $(or $(MEMBERS),3) -etcd-members $(or $(ETCD_MEMBERS),0) -self-test $(ARGS)
+
+## chaos-production run chaos for 30 minutes with everything on: --join, DNS, PKI, S3, a standby, a memory limit, `cairnctl restore`
+.PHONY: chaos-production chaos-asan
+chaos-production:
+	@$(MAKE) --no-print-directory chaos SECS=$(if $(filter file,$(origin SECS)),1800,$(SECS)) ARGS="-production $(ARGS)"
+
+## chaos-asan     run the same for 10 minutes under ASan and UBSan, without the memory limit
+chaos-asan: build-asan/build.ninja
+	@ninja -C build-asan -j $(JOBS) $(addprefix bin/,cairn cairnctl cairnutl)
+	@$(MAKE) --no-print-directory chaos ARGS="-production -sanitized -bin build-asan/bin $(ARGS)"
 
 ## corruption     inject 5,000 random database corruptions while peers lag; check for wrong data and divergence (ARGS="500 7": count, first seed)
 corruption: all

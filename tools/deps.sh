@@ -14,7 +14,7 @@ packages() {
             "libhttp-parser-dev|libllhttp-dev"
         ;;
     unit) echo "$(packages build) libcmocka-dev libnghttp2-dev" ;;
-    chaos) echo "gcc libc6-dev iproute2 nftables strace e2fsprogs mount util-linux" ;;
+    chaos) echo "gcc libc6-dev iproute2 nftables strace e2fsprogs mount openssl util-linux" ;;
     cluster) echo "python3 openssl" ;;
     clients) echo "$(packages cluster) python3-grpcio python3-protobuf python3-hpack protobuf-compiler" ;;
     # Never add etcd-server or prometheus: installing them starts a service. The tests use tools/unpack_deb.sh.

@@ -29,7 +29,8 @@ SETS = {
     'test': ['unit', 'seeds', 'e2e-basic'],
     'rest': ['e2e', 'etcd', 'sim', 'commit-seeds', 'crash', 'check', 'tsan', 'asan-server', 'fuzz'],
     'nightly': ['e2e-nightly', 'interop', 'asan', 'tsan-unit', 'analyze', 'package', 'debian-testing', 'containers', 'systemd',
-                'corruption', 'backup-model', 'conformance', 'chaos', 'gray-failures', 'sim-more', 'sim-join', 'sim-standby', 'sim-mutants'],
+                'corruption', 'backup-model', 'conformance', 'chaos', 'chaos-production', 'chaos-asan', 'gray-failures',
+                'sim-more', 'sim-marathon', 'sim-join', 'sim-standby', 'sim-mutants'],
 }
 # The end-to-end tests most likely to catch a regression that clients would see. They need neither Go nor a browser.
 BASIC = [f'test/e2e/{name}_test.py' for name in ('kubernetes_runbook', 'single_member', 'watch', 'lease', 'flags')]
@@ -288,6 +289,8 @@ SUITES = {
     'sim': ('simulator seeds 51 to 100, all scenarios, determinism, 100 wipes with --join, a standby',
             lambda r: r.meson('sim', slowdown=SLOWDOWN)),
     'sim-more': ('simulator seeds 101 to 200, and four more seeds of each scenario', lambda r: r.meson('sim-more', slowdown=SLOWDOWN)),
+    'sim-marathon': ('all scenarios and the random mix for 20 minutes',
+                     lambda r: r.program('marathon', r.make_command('sim-marathon', 'HOURS=0.334', 'SCENARIO=all,'), NIGHTLY_HANG_S)),
     'commit-seeds': ('simulator seeds derived from the commit', commit_seeds),
     'crash': ('crash consistency tests', lambda r: r.meson('crash', slowdown=SLOWDOWN)),
     'check': ('make check', check),
@@ -309,7 +312,8 @@ SUITES = {
                    lambda r: r.pytest(['test/containers'], timeout_s=NIGHTLY_HANG_S)),
     'systemd': ('the how-to pages on machines booted with systemd', systemd),
     **{target: (f'make {target}', functools.partial(Runner.make, target=target))
-       for target in ('corruption', 'backup-model', 'conformance', 'chaos', 'gray-failures', 'sim-join', 'sim-standby', 'sim-mutants')},
+       for target in ('corruption', 'backup-model', 'conformance', 'chaos', 'chaos-production', 'chaos-asan', 'gray-failures',
+                      'sim-join', 'sim-standby', 'sim-mutants')},
 }
 
 

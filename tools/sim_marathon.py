@@ -2,6 +2,7 @@
 """Runs consecutive simulator seeds on all cores. Prints failures immediately, and progress every five minutes.
 
 With --scenario backed-up,disaster-recovery the batches alternate between these scenarios instead of running the random mix.
+`all` runs one seed of every scenario, and an empty name is the random mix.
 
 usage: tools/sim_marathon.py --build build --hours 1 [--from 1000] [--scenario name,...] [--jobs n]
 """
@@ -66,14 +67,14 @@ def run_batch(exe, first, count, total, scenario=''):
             run_batch(exe, seed, 1, total, scenario)
     else:
         messages = re.findall(r'^cairn: .*', text, re.M)
-        total.fail(f'seed {first} {scenario} died ({code}): {messages[0] if messages else "no message"}')
+        total.fail(f'seed {first} {scenario} died ({code}): {messages[0] if messages else "no message"}\n{text[-500:]}')
 
 
 def worker(exe, first, end, total, scenarios):
     for scenario in itertools.cycle(scenarios):
         if time.monotonic() >= end:
             return
-        run_batch(exe, first, SEEDS_PER_BATCH, total, scenario)
+        run_batch(exe, first, 1 if scenario == 'all' else SEEDS_PER_BATCH, total, scenario)
         first += SEEDS_PER_BATCH
 
 

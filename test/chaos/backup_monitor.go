@@ -91,7 +91,16 @@ func (b *backupMonitor) poll(ctx context.Context, m *member) {
 		status, outcome := b.cluster.backupStatus(m)
 		green := stretch.add(span{sent, clock.now()}, outcome == statusGreen, 2*cfg.backupInterval)
 		clock.update(func(h *history) { h.Backup.Polls[outcome]++ })
-		isDue := sent-time.Duration(b.lastPoll.Load()) >= cfg.backupInterval/2
+		if outcome == "unverified" && cfg.isProduction && b.restoring.TryLock() {
+			restores.Go(func() {
+				defer b.restoring.Unlock()
+				// The members have too little memory to verify the backup, so follow their advice.
+				command(append([]string{"timeout", fmt.Sprint(scanTimeout.Seconds()), cfg.program("cairnutl"), "backup", "check",
+					s3URL, "--file=" + workDir + "/check.db"}, backupKeyFlags...)...)
+				sleep(ctx, cfg.backupWindow())
+			})
+		}
+		isDue := sent-time.Duration(b.lastPoll.Load()) >= cfg.restoreInterval()
 		if green >= cfg.backupWindow() && isDue && b.restoring.TryLock() {
 			restores.Go(func() {
 				defer b.restoring.Unlock()

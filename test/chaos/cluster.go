@@ -24,6 +24,8 @@ const (
 	workloadPassword = "chaos"
 )
 
+var workloadFlags = []string{"--bcrypt-cost=4", "--watch-progress-notify-interval=500ms"}
+
 type cluster struct {
 	cfg        *config
 	history    *recorder
@@ -31,10 +33,29 @@ type cluster struct {
 	repository *disk
 	scratch    *disk // for probes
 	ca         *tls.Certificate
+
+	// Only in the production profile.
+	standby *member
+	dns     *nameServer
+	s3      *s3Server
 }
 
 func (c *cluster) repositoryDir() string { return filepath.Join(c.repository.dir, "backup") }
-func (c *cluster) repositoryURL() string { return "file://" + c.repositoryDir() }
+
+func (c *cluster) repositoryURL() string {
+	if c.cfg.isProduction {
+		return s3URL
+	}
+	return "file://" + c.repositoryDir()
+}
+
+// machines returns the members and the standby.
+func (c *cluster) machines() []*member {
+	if c.standby == nil {
+		return c.members
+	}
+	return append(slices.Clone(c.members), c.standby)
+}
 
 func (c *cluster) hideRepository() error {
 	return os.Rename(c.repositoryDir(), c.repositoryDir()+".away")
@@ -46,7 +67,7 @@ func (c *cluster) unhideRepository() error {
 
 // cairnctl runs a command as root through one member.
 func (c *cluster) cairnctl(m *member, limit time.Duration, args ...string) (string, error) {
-	return command(append([]string{"timeout", fmt.Sprint(limit.Seconds()), filepath.Join(c.cfg.bin, "cairnctl"),
+	return command(append([]string{"timeout", fmt.Sprint(limit.Seconds()), c.cfg.program("cairnctl"),
 		"--endpoints=" + m.clientURL(), "--cacert=" + certFile("ca"), "--cert=" + certFile("root"),
 		"--key=" + keyFile("root")}, args...)...)
 }
@@ -54,36 +75,50 @@ func (c *cluster) cairnctl(m *member, limit time.Duration, args ...string) (stri
 // newCluster creates the network, the disks and the certificates. It starts no member.
 func newCluster(cfg *config, history *recorder) (c *cluster, err error) {
 	c = &cluster{cfg: cfg, history: history}
-	if c.ca, err = issueCertificate(nil, "ca"); err != nil {
+	if c.repository, err = newDisk(c.cfg, "repository"); err != nil {
 		return nil, err
 	}
-	if c.repository, err = newDisk("repository"); err != nil {
+	if c.scratch, err = newDisk(c.cfg, "scratch"); err != nil {
 		return nil, err
 	}
-	if c.scratch, err = newDisk("scratch"); err != nil {
+	if err := errors.Join(os.Mkdir(c.repositoryDir(), 0o700), createBridge(), compileShim()); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(os.Mkdir(c.repositoryDir(), 0o700), createBridge(), compileClockShim()); err != nil {
-		return nil, err
-	}
-	var peers []string
 	for i := range cfg.members {
 		m, err := c.newMember(i+1, i >= cfg.members-cfg.etcdMembers)
 		if err != nil {
 			return nil, err
 		}
 		c.members = append(c.members, m)
+	}
+	if cfg.isProduction {
+		return c, errors.Join(c.startServices(), c.configureProduction())
+	}
+	return c, c.configureLikeEtcd()
+}
+
+// configureLikeEtcd gives the members certificate files and --initial-cluster.
+func (c *cluster) configureLikeEtcd() (err error) {
+	if c.ca, err = issueCertificate(nil, "ca"); err != nil {
+		return err
+	}
+	var peers []string
+	for _, m := range c.members {
 		peers = append(peers, m.name+"="+m.peerURL())
 	}
 	for _, m := range c.members {
+		m.commandLine = c.commandLine(m)
 		m.setBootstrap("new", strings.Join(peers, ","))
+		if _, err = issueCertificate(c.ca, m.name, net.ParseIP(m.address)); err != nil {
+			return err
+		}
 	}
-	return c, nil
+	return nil
 }
 
 func (c *cluster) newMember(number int, isEtcd bool) (m *member, err error) {
 	m = &member{name: fmt.Sprint("m", number), address: fmt.Sprint(subnet, number), isEtcd: isEtcd, history: c.history}
-	if m.disk, err = newDisk(m.name); err != nil {
+	if m.disk, err = newDisk(c.cfg, m.name); err != nil {
 		return nil, err
 	}
 	m.log, err = os.OpenFile(filepath.Join(c.cfg.out, m.name+".log"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
@@ -91,32 +126,32 @@ func (c *cluster) newMember(number int, isEtcd bool) (m *member, err error) {
 		return nil, err
 	}
 	if !isEtcd {
-		if m.clock, m.environment, err = newSharedClock(m.name); err != nil {
+		if m.shim, m.environment, err = newShim(m.name); err != nil {
 			return nil, err
 		}
 	}
-	m.commandLine = c.commandLine(m)
-	_, err = issueCertificate(c.ca, m.name, net.ParseIP(m.address))
-	return m, errors.Join(err, attachToBridge(m))
+	if m.host = m.address; c.cfg.isProduction {
+		m.host = m.name + domain
+	}
+	return m, attachToBridge(m)
 }
 
 func (c *cluster) commandLine(m *member) []string {
 	args := []string{c.cfg.etcd}
 	if !m.isEtcd {
-		args = []string{filepath.Join(c.cfg.bin, "cairn"), "--backup-to=" + c.repositoryURL(),
+		args = []string{c.cfg.program("cairn"), "--backup-to=" + c.repositoryURL(),
 			"--backup-interval=" + c.cfg.backupInterval.String()}
 	}
 	args = append(args, "--name="+m.name, "--data-dir="+m.dataDir(),
 		"--listen-client-urls="+m.clientURL(), "--advertise-client-urls="+m.clientURL(),
 		"--listen-peer-urls="+m.peerURL(), "--initial-advertise-peer-urls="+m.peerURL(),
 		// A member that was away for a few seconds needs a snapshot.
-		"--snapshot-count=300", "--snapshot-catchup-entries=200", "--max-wals=2",
-		"--bcrypt-cost=4", "--watch-progress-notify-interval=500ms")
+		"--snapshot-count=300", "--snapshot-catchup-entries=200", "--max-wals=2")
 	for _, prefix := range []string{"--", "--peer-"} {
 		args = append(args, prefix+"cert-file="+certFile(m.name), prefix+"key-file="+keyFile(m.name),
 			prefix+"trusted-ca-file="+certFile("ca"), prefix+"client-cert-auth")
 	}
-	return append(args, c.cfg.serverFlags...)
+	return slices.Concat(args, workloadFlags, c.cfg.serverFlags)
 }
 
 // start starts all members, enables authentication and connects the clients.
@@ -124,10 +159,16 @@ func (c *cluster) start() error {
 	rootTLS, rootErr := clientTLS(c.ca, "root")
 	userTLS, userErr := clientTLS(c.ca, "not-a-user")
 	err := errors.Join(rootErr, userErr, startAll(c.members))
+	if err == nil && c.cfg.isProduction {
+		err = retry(hangTimeout, func() error {
+			_, err := c.cairnctl(c.members[0], hangTimeout, "bootstrap")
+			return err
+		})
+	}
 	if err != nil {
 		return err
 	}
-	for _, m := range c.members {
+	for _, m := range c.machines() {
 		if m.admin, err = connect(m, rootTLS, "", ""); err != nil {
 			return err
 		}
@@ -147,7 +188,11 @@ func (c *cluster) start() error {
 			return fmt.Errorf("cannot log in at %s: %w", m.name, err)
 		}
 	}
-	return nil
+	if c.standby == nil {
+		return nil
+	}
+	c.standby.client = c.standby.admin
+	return c.standby.start()
 }
 
 // connect returns a client that uses only this member, so that isolated members keep receiving requests.

@@ -12,8 +12,10 @@ import (
 )
 
 const (
-	diskBytes = 768 << 20
-	mountsDir = workDir + "/mnt"
+	diskBytes           = 768 << 20
+	productionDiskBytes = 3 << 30
+	imagesDir           = "images" // in the report directory
+	mountsDir           = workDir + "/mnt"
 
 	// From linux/fs.h and linux/ext4.h.
 	ioctlFreeze        = 0xc0045877
@@ -32,12 +34,16 @@ type disk struct {
 	dir   string
 }
 
-func newDisk(name string) (*disk, error) {
+func newDisk(cfg *config, name string) (*disk, error) {
 	d := &disk{image: filepath.Join(workDir, name+".img"), dir: filepath.Join(mountsDir, name)}
-	if err := os.MkdirAll(d.dir, 0o700); err != nil {
+	size := diskBytes
+	if cfg.isProduction { // an image in memory could count toward the member's limit
+		d.image, size = filepath.Join(cfg.out, imagesDir, name+".img"), productionDiskBytes
+	}
+	if err := errors.Join(os.MkdirAll(d.dir, 0o700), os.MkdirAll(filepath.Dir(d.image), 0o700)); err != nil {
 		return nil, err
 	}
-	err := commands(fmt.Sprintf("mkfs.ext4 -q -m 0 -b 4096 -E lazy_journal_init=1 %s %dk", d.image, diskBytes>>10))
+	err := commands(fmt.Sprintf("mkfs.ext4 -q -m 0 -b 4096 -E lazy_journal_init=1 %s %dk", d.image, size>>10))
 	if err != nil {
 		return nil, err
 	}

@@ -53,7 +53,7 @@ func (f *fault) run(steps []step) {
 
 // uploader returns the member that uploads the backup, or m1 if no member names one.
 func (c *cluster) uploader() *member {
-	for _, via := range c.withClocks(c.members) {
+	for _, via := range c.withShims(c.members) {
 		status, _ := c.backupStatus(via)
 		if i := slices.IndexFunc(c.members, func(m *member) bool { return m.name == status.Uploader }); i >= 0 {
 			return c.members[i]
@@ -183,7 +183,7 @@ func (c *cluster) memberWithLowestID() (lowest *member, err error) {
 	return lowest, err
 }
 
-// forge changes forgedValue in a database file. It adds the generator polynomial, so every CRC32C stays valid.
+// forge changes forgedValue in a database file.
 func forge(path string) error {
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -192,11 +192,16 @@ func forge(path string) error {
 	if !bytes.Contains(content, []byte(forgedValue)) {
 		return fmt.Errorf("%s does not contain the value of %s", path, forgedKey)
 	}
+	return os.WriteFile(path, bytes.ReplaceAll(content, []byte(forgedValue), forgery()), 0o600)
+}
+
+// forgery adds the generator polynomial to forgedValue, so every CRC32C stays valid.
+func forgery() []byte {
 	forged := []byte(forgedValue)
 	for i, b := range []byte{0xf1, 0x76, 0xec, 0x05, 0x01} {
 		forged[len(forged)-5+i] ^= b
 	}
-	return os.WriteFile(path, bytes.ReplaceAll(content, []byte(forgedValue), forged), 0o600)
+	return forged
 }
 
 // compactPastBackup compacts revisions that the unavailable repository lacks. The gap makes a base backup due.
@@ -246,15 +251,15 @@ func resync(m *member) error {
 
 // injectStartInThePast restarts the targets with a clock that is an hour behind, and corrects it a few seconds later.
 func injectStartInThePast(f *fault) error {
-	f.targets = f.cluster.withClocks(f.targets)
+	f.targets = f.cluster.withShims(f.targets)
 	kill(f.targets...)
 	f.hold = max(f.hold, 4*time.Second)
-	return f.holdOn(func(m *member) error { m.clock.set(-time.Hour); return m.start() }, resetClock)
+	return f.holdOn(func(m *member) error { m.shim.setClock(-time.Hour); return m.start() }, resetClock)
 }
 
 // injectClockSkew uses an offset that is small enough to look like a delay.
 func injectClockSkew(f *fault) error {
-	f.targets = f.cluster.withClocks(f.targets)
+	f.targets = f.cluster.withShims(f.targets)
 	f.hold += f.cluster.cfg.backupWindow()
-	return f.holdOn(func(m *member) error { m.clock.set(-1800 * time.Millisecond); return nil }, resetClock)
+	return f.holdOn(func(m *member) error { m.shim.setClock(-1800 * time.Millisecond); return nil }, resetClock)
 }

@@ -24,7 +24,8 @@ func injectReplacement(f *fault) error {
 // injectRemoval removes a running member, runs with the smaller cluster, and adds a new member.
 func injectRemoval(f *fault) error { return f.replace(f.targets[0], f.hold/2) }
 
-// replace removes m, erases its data, waits, and adds it again as a learner or directly as a voter.
+// replace removes m, erases its data, waits, and adds it again as a learner or directly as a voter. With --join,
+// the machine adds itself.
 func (f *fault) replace(m *member, pause time.Duration) error {
 	m.allowExit(f.name) // a removed member exits, and so does a new one that reaches no peer
 	asLearner := f.rng.IntN(3) > 0
@@ -41,6 +42,14 @@ func (f *fault) replace(m *member, pause time.Duration) error {
 	time.Sleep(pause)
 	if err := m.erase(); err != nil {
 		return err
+	}
+	if f.cluster.cfg.isProduction {
+		return f.reconcile(m, "join", func(_ context.Context, _ *clientv3.Client, entry *pb.Member, _ string) error {
+			if entry == nil || entry.IsLearner {
+				return errors.Join(m.start(), errors.New("it is not a voter"))
+			}
+			return nil
+		})
 	}
 	err = f.reconcile(m, "add", func(ctx context.Context, via *clientv3.Client, entry *pb.Member, _ string) (err error) {
 		if entry == nil && asLearner {

@@ -55,20 +55,23 @@ func injectPowerCut(f *fault) (err error) {
 
 // injectClockJump moves the wall clock of each target by its own amount, and back at the end.
 func injectClockJump(f *fault) error {
-	f.targets = f.cluster.withClocks(f.targets)
+	f.targets = f.cluster.withShims(f.targets)
 	jump := func(m *member) error {
 		seconds := []int64{2, 30, 3600, 86400, 400 * 86400}[f.rng.IntN(5)] * int64(1-2*f.rng.IntN(2))
 		f.detail += fmt.Sprintf("%s%+ds ", m.name, seconds)
-		m.clock.set(time.Duration(seconds) * time.Second)
+		if f.cluster.cfg.isProduction && seconds <= -86400 {
+			m.allowExit(f.name) // it cannot start before its CA is valid
+		}
+		m.shim.setClock(time.Duration(seconds) * time.Second)
 		return nil
 	}
 	return f.holdOn(jump, resetClock)
 }
 
-// withClocks drops the etcd members, whose clock cannot be moved. If none is left, it returns m1, which runs Cairn.
-func (c *cluster) withClocks(members []*member) (result []*member) {
+// withShims drops the etcd members, which bypass the preloaded library. If none is left, it returns m1, which runs Cairn.
+func (c *cluster) withShims(members []*member) (result []*member) {
 	for _, m := range members {
-		if m.clock != nil {
+		if m.shim != nil {
 			result = append(result, m)
 		}
 	}

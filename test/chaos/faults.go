@@ -56,7 +56,7 @@ var faultKinds = []*faultKind{
 	{name: "disk-full", scope: scopeAny, claims: claimDisk, inject: injectFullDisk},
 	{name: "corrupt-db", claims: claimMachine, losesData: true, inject: injectCorruptDatabase, unsuitable: needsChecksums},
 	{name: "corrupt-wal", claims: claimMachine, losesData: true, inject: injectCorruptWAL},
-	{name: "clock-jump", scope: scopeAny, claims: claimClock, inject: injectClockJump, probe: probeClocks,
+	{name: "clock-jump", scope: scopeAny, claims: claimClock, inject: injectClockJump, probe: probeShims,
 		unsuitable: needsPreload},
 	{name: "member-replace", claims: claimMachine, losesData: true, inject: injectReplacement},
 	{name: "member-remove", claims: claimMachine, losesData: true, inject: injectRemoval},
@@ -80,9 +80,23 @@ var faultKinds = []*faultKind{
 	{name: "diverge", losesData: true, isAlone: true, awaitsRestore: true, inject: injectDivergence,
 		unsuitable: needsDivergenceCheck},
 	{name: "clock-start-behind", scope: scopeAny, claims: claimProcess | claimClock, awaitsRestore: true,
-		inject: injectStartInThePast, probe: probeClocks, unsuitable: needsAllClocks},
-	{name: "clock-skew", scope: scopeAny, claims: claimClock, inject: injectClockSkew, probe: probeClocks,
+		inject: injectStartInThePast, probe: probeShims, unsuitable: needsAllClocks},
+	{name: "clock-skew", scope: scopeAny, claims: claimClock, inject: injectClockSkew, probe: probeShims,
 		unsuitable: needsBackup},
+	{name: "disk-slow", scope: scopeAny, inject: injectSlowDisk, probe: probeShims, unsuitable: needsPreload},
+	{name: "packet-loss", scope: scopeAny, inject: injectPacketLoss, probe: probeFirewall},
+	{name: "link-slow", scope: scopeMinority, inject: injectSlowLink},
+	{name: "dns-slow", scope: scopeAny, inject: injectSlowDNS, unsuitable: needsProduction},
+	{name: "repository-slow", scope: scopeAll, inject: injectSlowS3, unsuitable: needsProduction},
+	{name: "standby-power-cut", inject: injectStandbyPowerCut, probe: probePowerCut, unsuitable: needsProduction},
+	{name: "standby-verify", isAlone: true, extraEpisodes: 2, inject: injectStandbyCheck, unsuitable: needsProduction},
+}
+
+func needsProduction(cfg *config) string {
+	if !cfg.isProduction {
+		return "it needs the production profile"
+	}
+	return ""
 }
 
 func probeFreeze(c *cluster) error { return c.scratch.probeFreeze() }
@@ -105,7 +119,7 @@ func needsCairnLeader(cfg *config) string {
 
 func needsPreload(cfg *config) string {
 	if !cfg.hasCairn() {
-		return "etcd is a Go program and reads the clock without the preloaded library"
+		return "etcd is a Go program and bypasses the preloaded library"
 	}
 	return ""
 }

@@ -21,6 +21,8 @@ const (
 	exitInterrupted = 130
 )
 
+const productionFeatures = "--join with host names, built-in PKI, authentication, encrypted S3 backup, standby"
+
 type config struct {
 	seed        uint64
 	duration    time.Duration
@@ -35,6 +37,9 @@ type config struct {
 	serverFlags []string
 	selfTest    bool
 	recheck     string
+
+	isProduction bool
+	isSanitized  bool
 
 	backupInterval time.Duration
 	backupSlack    time.Duration
@@ -63,6 +68,8 @@ func parseConfig() (*config, error) {
 	flag.StringVar(&c.recheck, "recheck", "", "check this history.json.gz again instead of running a cluster")
 	flag.DurationVar(&c.backupInterval, "backup-interval", 2*time.Second, "the members' --backup-interval")
 	flag.DurationVar(&c.backupSlack, "backup-slack", 0, "age beyond three intervals that the backup rule tolerates")
+	flag.BoolVar(&c.isProduction, "production", false, "use the production profile: "+productionFeatures)
+	flag.BoolVar(&c.isSanitized, "sanitized", false, "the programs are built with ASan, so their memory cannot be limited")
 	flag.Parse()
 
 	switch {
@@ -74,6 +81,8 @@ func parseConfig() (*config, error) {
 		return nil, errors.New("-etcd-members must be between 0 and -members")
 	case c.etcdMembers > 0 && c.etcd == "":
 		return nil, errors.New("-etcd-members needs -etcd")
+	case c.etcdMembers > 0 && c.isProduction:
+		return nil, errors.New("-production uses features that etcd lacks; omit -etcd-members")
 	case c.rate < 1 || c.duration <= 0 || c.backupInterval <= 0:
 		return nil, errors.New("-rate, -duration and -backup-interval must be positive")
 	}
@@ -85,14 +94,22 @@ func parseConfig() (*config, error) {
 	return c, errors.Join(err, validateFaultSelection(c))
 }
 
+func (c *config) program(name string) string { return filepath.Join(c.bin, name) }
+
 func (c *config) hasCairn() bool { return c.etcdMembers < c.members }
 
 // backupWindow is the time for which the backup status must be green, and the age that `latest` may then have.
 func (c *config) backupWindow() time.Duration { return greenIntervals * c.backupInterval }
 
 func (c *config) String() string {
-	return fmt.Sprintf("seed %d, %v, %d Cairn and %d etcd members, TLS and authentication",
-		c.seed, c.duration, c.members-c.etcdMembers, c.etcdMembers)
+	features := "TLS and authentication"
+	if c.isProduction && c.isSanitized {
+		features = productionFeatures + ", ASan"
+	} else if c.isProduction {
+		features = fmt.Sprintf("%s, %d MiB of memory", productionFeatures, memoryLimitBytes>>20)
+	}
+	return fmt.Sprintf("seed %d, %v, %d Cairn and %d etcd members, %s",
+		c.seed, c.duration, c.members-c.etcdMembers, c.etcdMembers, features)
 }
 
 func fatal(status int, err error) {

@@ -18,11 +18,12 @@ import (
 type member struct {
 	name        string
 	address     string
+	host        string // in URLs: the address or a DNS name
 	isEtcd      bool
 	commandLine []string
 	environment []string
 	disk        *disk
-	clock       *sharedClock // nil for etcd
+	shim        *shim // nil for etcd
 	log         *os.File
 	history     *recorder
 
@@ -42,8 +43,8 @@ type process struct {
 	exited     chan struct{}
 }
 
-func (m *member) clientURL() string { return fmt.Sprintf("https://%s:%d", m.address, clientPort) }
-func (m *member) peerURL() string   { return fmt.Sprintf("https://%s:%d", m.address, peerPort) }
+func (m *member) clientURL() string { return fmt.Sprintf("https://%s:%d", m.host, clientPort) }
+func (m *member) peerURL() string   { return fmt.Sprintf("https://%s:%d", m.host, peerPort) }
 func (m *member) dataDir() string   { return filepath.Join(m.disk.dir, "data") }
 
 // maintenance uses the admin client's connection. The client's own methods open a new one for each call.

@@ -73,9 +73,13 @@ func restoreBackup(c *cluster, url, to string) restore {
 	}
 	dir := filepath.Join(workDir, "restored")
 	defer os.RemoveAll(dir)
-	_, err := command("timeout", fmt.Sprint(hangTimeout.Seconds()), filepath.Join(c.cfg.bin, "cairnutl"),
-		"backup", "restore", url, "--to="+to, "--data-dir="+dir,
-		"--name=restored", "--initial-cluster=restored=https://127.0.0.1:2380")
+	args := []string{"timeout", fmt.Sprint(hangTimeout.Seconds()), c.cfg.program("cairnutl"),
+		"backup", "restore", url, "--to=" + to, "--data-dir=" + dir,
+		"--name=restored", "--initial-cluster=restored=https://127.0.0.1:2380"}
+	if c.cfg.isProduction {
+		args = append(args, backupKeyFlags...)
+	}
+	_, err := command(args...)
 	if err == nil {
 		err = r.readDatabase(filepath.Join(dir, "member/snap/db"))
 	}

@@ -10,6 +10,8 @@ const (
 	requestTimeout = 3 * time.Second
 	// adminTimeout limits one attempt of an operation that the test retries.
 	adminTimeout = 5 * time.Second
+	// scanTimeout limits one attempt of an operation that reads the whole database.
+	scanTimeout = time.Minute
 	// hangTimeout limits the wait for something that must happen. It detects hangs and does not measure speed.
 	hangTimeout = 3 * time.Minute
 
@@ -27,8 +29,12 @@ func retry(limit time.Duration, attempt func() error) error {
 
 // eventually retries a request until it succeeds or hangTimeout has passed.
 func eventually(attempt func(context.Context) error) error {
+	return eventuallyWithin(adminTimeout, attempt)
+}
+
+func eventuallyWithin(attemptTimeout time.Duration, attempt func(context.Context) error) error {
 	return retry(hangTimeout, func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), adminTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), attemptTimeout)
 		defer cancel()
 		return attempt(ctx)
 	})

@@ -60,7 +60,7 @@ func runTest(cfg *config) int {
 	w.stopMonitor()
 	w.stopWatchers()
 	thawAllDisks()
-	kill(c.members...)
+	kill(c.machines()...)
 	h := &r.history
 	h.Duration = r.now()
 	for _, m := range c.members {
@@ -71,6 +71,9 @@ func runTest(cfg *config) int {
 		h.Aborts = append(h.Aborts, err.Error())
 	} else if cfg.hasCairn() {
 		h.Restores = append(h.Restores, restoreBackups(c, h.FinalRevision)...)
+		if cfg.isProduction {
+			h.Restores = append(h.Restores, c.restoreCluster(h.FinalRevision)...)
+		}
 	}
 	if err := h.save(filepath.Join(cfg.out, "history.json.gz")); err != nil {
 		fatal(exitFail, err)
@@ -88,7 +91,7 @@ func serverVersions(cfg *config) (versions []string, err error) {
 	for _, program := range []struct {
 		path   string
 		isUsed bool
-	}{{filepath.Join(cfg.bin, "cairn"), cfg.hasCairn()}, {cfg.etcd, cfg.etcdMembers > 0}} {
+	}{{cfg.program("cairn"), cfg.hasCairn()}, {cfg.etcd, cfg.etcdMembers > 0}} {
 		if program.isUsed {
 			output, err := command(program.path, "--version")
 			if err != nil {
@@ -102,13 +105,13 @@ func serverVersions(cfg *config) (versions []string, err error) {
 
 // exercise runs episodes until the configured duration has passed.
 func (w *workload) exercise(s *scheduler) error {
-	if err := errors.Join(writeStaticKeys(w.cluster.members[0].client), w.awaitRecovery()); err != nil {
+	if err := errors.Join(w.writeStaticKeys(), w.awaitRecovery()); err != nil {
 		return fmt.Errorf("before the first fault: %w", err)
 	}
 	end := w.history.now() + w.cluster.cfg.duration
 	for number := 1; number == 1 || w.history.now() < end; number++ {
 		episode := s.nextEpisode()
-		if slices.ContainsFunc(episode, func(f plannedFault) bool { return f.kind.needsJoin }) {
+		if !w.cluster.cfg.isProduction && slices.ContainsFunc(episode, func(f plannedFault) bool { return f.kind.needsJoin }) {
 			if err := w.enableJoin(); err != nil {
 				return fmt.Errorf("before episode %d: %w", number, err)
 			}
@@ -156,7 +159,7 @@ func (w *workload) runEpisode(number int, episode []plannedFault) error {
 }
 
 func (c *cluster) annotateLogs(text string) {
-	for _, m := range c.members {
+	for _, m := range c.machines() {
 		m.annotateLog(text)
 	}
 }
@@ -216,7 +219,9 @@ func awaitIncrease(name string, counter *atomic.Int64, amount int64) error {
 
 // recordHashes gets HashKV at one revision from all members. Hashes are comparable only after the same compaction.
 func (w *workload) recordHashes() error {
-	return eventually(func(ctx context.Context) error {
+	w.keepsHistory.Store(true)
+	defer w.keepsHistory.Store(false)
+	return eventuallyWithin(scanTimeout, func(ctx context.Context) error {
 		var hashes []memberHash
 		var revision, compacted int64
 		for i, m := range w.cluster.members {
@@ -256,12 +261,17 @@ func (w *workload) finish() error {
 		}
 		return nil
 	})
+	if c.standby != nil {
+		if err := w.checkStandby(rootPrefix); err != nil {
+			return err
+		}
+	}
 	revision, err := w.barrier()
 	if err != nil {
 		return err
 	}
 	for _, m := range c.members {
-		if err := eventually(func(ctx context.Context) error { return w.readRange(ctx, m, rootPrefix) }); err != nil {
+		if err := eventuallyWithin(scanTimeout, func(ctx context.Context) error { return w.readRange(ctx, m, rootPrefix) }); err != nil {
 			return fmt.Errorf("final read from %s: %w", m.name, err)
 		}
 	}

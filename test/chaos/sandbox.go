@@ -44,7 +44,9 @@ func enterNamespaces() error {
 	if err := unix.Mount("chaos", "/run", "tmpfs", 0, "size=6g"); err != nil {
 		return err
 	}
-	return os.Mkdir(workDir, 0o700)
+	// A private /etc takes the sandbox's name server.
+	return commands("mkdir -m 700 "+workDir, "mkdir /run/etc /run/etc-work",
+		"mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/etc-work chaos /etc")
 }
 
 // supervise runs this program again in the sandbox and returns its exit status.
@@ -81,6 +83,8 @@ func supervise(out string) int {
 	io.Copy(io.Discard, liveness)
 	thawAllDisks()
 	test.Wait()
+	removeMemoryGroups(out)
+	os.RemoveAll(filepath.Join(out, imagesDir))
 	if !test.ProcessState.Exited() {
 		fmt.Fprintln(os.Stderr, "chaos: interrupted; nothing was checked")
 		return exitInterrupted
@@ -122,5 +126,9 @@ func commands(lines ...string) error {
 	return nil
 }
 
-// childEnvironment omits the caller's variables, such as ETCD_* and proxy settings.
-func childEnvironment() []string { return []string{"PATH=" + os.Getenv("PATH")} }
+// childEnvironment omits the caller's variables, such as ETCD_* and proxy settings. A sanitizer's finding
+// becomes a crash. LeakSanitizer would need a /proc of the PID namespace.
+func childEnvironment() []string {
+	return append([]string{"PATH=" + os.Getenv("PATH"), "UBSAN_OPTIONS=halt_on_error=1:abort_on_error=1:print_stacktrace=1",
+		"ASAN_OPTIONS=abort_on_error=1:detect_leaks=0:verify_asan_link_order=0"}, s3Environment...)
+}

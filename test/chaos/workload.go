@@ -15,8 +15,6 @@ import (
 const (
 	kvClientsPerMember = 2
 
-	// The static keys are written once. They give the database a tree of several levels and pages to corrupt.
-	staticDirectories  = 40
 	staticKeysPerDir   = 25
 	compactionInterval = 4 * time.Second
 	revisionsKept      = 500
@@ -74,6 +72,9 @@ func startWorkload(c *cluster, backup *backupMonitor) *workload {
 		spawn(m, w.runLocks)
 		spawn(m, w.runContender)
 	}
+	if c.standby != nil {
+		spawn(c.standby, w.runSerializableReads)
+	}
 	spawnClient(w.runCompactions)
 	if backup != nil {
 		for _, next := range []func() lifecycle{w.newAccount, w.newAccount, w.newKeylessLease, w.newKeylessLease} {
@@ -101,18 +102,28 @@ func (w *workload) pace(ctx context.Context, d time.Duration) bool {
 
 func staticDirectory(number int) string { return fmt.Sprintf("%s%d/", staticPrefix, number) }
 
-func writeStaticKeys(client *clientv3.Client) error {
-	for dir := range staticDirectories {
+// staticShape returns the number of directories and the size of a value. In production, they exceed the memory limit.
+func (c *config) staticShape() (directories, valueBytes int) {
+	if c.isProduction {
+		return 400, memoryLimitBytes * 9 / 8 / (400 * staticKeysPerDir)
+	}
+	return 40, 1000
+}
+
+// writeStaticKeys gives the database a tree of several levels and pages to corrupt. These keys never change.
+func (w *workload) writeStaticKeys() error {
+	directories, valueBytes := w.cluster.cfg.staticShape()
+	for dir := range directories {
 		var puts []clientv3.Op
 		if dir == 0 {
 			puts = append(puts, clientv3.OpPut(forgedKey, forgedValue))
 		}
 		for i := range staticKeysPerDir {
-			key := fmt.Sprint(staticDirectory(dir), i)
-			puts = append(puts, clientv3.OpPut(key, strings.Repeat(fmt.Sprintf("s%d.%d ", dir, i), 150)))
+			key, word := fmt.Sprint(staticDirectory(dir), i), fmt.Sprintf("s%d.%d ", dir, i)
+			puts = append(puts, clientv3.OpPut(key, strings.Repeat(word, valueBytes/len(word))))
 		}
 		err := eventually(func(ctx context.Context) error {
-			_, err := client.Txn(ctx).Then(puts...).Commit()
+			_, err := w.cluster.members[0].client.Txn(ctx).Then(puts...).Commit()
 			return err
 		})
 		if err != nil {
@@ -139,7 +150,8 @@ func (w *workload) runSerializableReads(ctx context.Context, m *member, rng *ran
 	for sleep(ctx, jitter(rng, 400*time.Millisecond)) {
 		prefix := groupKeyPrefix(int(w.started.Load() / operationsPerGroup))
 		if rng.IntN(2) == 0 {
-			prefix = staticDirectory(rng.IntN(staticDirectories))
+			directories, _ := w.cluster.cfg.staticShape()
+			prefix = staticDirectory(rng.IntN(directories))
 		}
 		request(ctx, func(ctx context.Context) (any, error) {
 			return nil, w.readRange(ctx, m, prefix, clientv3.WithSerializable())
