@@ -103,6 +103,7 @@ static const struct peer_events events = {
 static void on_messages(void *arg, const struct raft_message *messages, size_t count)
 {
     struct node *n = arg;
+    peer_cancel_old_snapshots(n->parts.transport, core_term(driver_core(n->parts.driver)));
     if (n->config.events->on_messages != NULL) {
         n->config.events->on_messages(n->config.arg, messages, count);
     } else {

@@ -157,6 +157,10 @@ struct peer_snapshot {
  * s->release is called before this function returns. */
 void peer_send_snapshot(struct peer_transport *t, const struct peer_snapshot *s);
 
+/* Fails the snapshots that Raft sent before `term`. Their receiver would ignore them, and each
+ * election would add a transfer that competes for its link and disk. Thread: main. */
+void peer_cancel_old_snapshots(struct peer_transport *t, raft_term term);
+
 /* ---- queries ---- */
 
 enum peer_channel { PEER_CHANNEL_MESSAGE, PEER_CHANNEL_MSGAPP, PEER_CHANNEL_COUNT };

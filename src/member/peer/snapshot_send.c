@@ -21,6 +21,7 @@ struct snap_out {
     struct peer_snapshot source;    /* its borrowed fields are invalid after the start */
     size_t url;
     raft_index index;
+    raft_term term; /* of the message */
     uint8_t *chunk;
     size_t chunk_len;
     uint64_t at; /* database bytes read so far */
@@ -30,7 +31,8 @@ struct snap_out {
     char reason[REASON_BYTES]; /* the start of the response body */
     uint64_t progress_ms;
     bool is_reading;
-    bool is_sent; /* the whole body was passed to the connection */
+    bool is_canceled; /* by a new term */
+    bool is_sent;     /* the whole body was passed to the connection */
 };
 
 static void send_more(struct snap_out *out);
@@ -55,7 +57,7 @@ static void out_free(struct snap_out *out)
 static const char *failure_text(struct snap_out *out, int err)
 {
     if (out->status == 0) {
-        return err_text(err);
+        return out->is_canceled ? "a new term has started" : err_text(err);
     }
     out->reason[strcspn(out->reason, "\r\n")] = 0;
     return out->reason[0] != 0 ? out->reason : "the peer rejected the snapshot";
@@ -87,7 +89,8 @@ static void finish(struct snap_out *out, int err)
                  LOG_STR("size", buf_cstr(&size)), LOG_I64("status", out->status),
                  LOG_STR("error", failure_text(out, err)));
         p->stats.snapshots_failed++;
-        if (out->status != 500 && out->read_err == 0) { /* a 500 shows that the URL works */
+        /* A 500 shows that the URL works. */
+        if (out->status != 500 && out->read_err == 0 && !out->is_canceled) {
             peer_url_failed(p, out->url);
             peer_deactivate_with_reason(p, "post", err, failure_text(out, err));
         }
@@ -246,6 +249,7 @@ void peer_send_snapshot(struct peer_transport *t, const struct peer_snapshot *s)
     out->peer = p;
     out->source = *s;
     out->index = s->meta->index;
+    out->term = s->message->term;
     int err = peer_client_open(p, &events, out, &out->client, &out->url);
     if (err != 0) {
         peer_url_failed(p, out->url);
@@ -282,6 +286,17 @@ void peer_snaps_out_tick(struct peer_transport *t, uint64_t now_ms)
             out->progress_ms = now_ms;
         } else if (!out->is_reading && now_ms - out->progress_ms >= max) {
             finish(out, net_http_client_timeout_err(out->client));
+        }
+    }
+}
+
+void peer_cancel_old_snapshots(struct peer_transport *t, raft_term term)
+{
+    LIST_FOREACH (&t->snaps_out, n) {
+        struct snap_out *out = LIST_ENTRY(n, struct snap_out, node);
+        if (out->term < term && !out->source.is_for_resync) {
+            out->is_canceled = true;
+            finish(out, ERR_CLOSED);
         }
     }
 }

@@ -332,6 +332,24 @@ static void slow_snapshot_is_sent_once(void **state)
     assert_int_equal(b->snapshots_failed, 1);
 }
 
+static void snapshot_of_an_old_term_is_canceled(void **state)
+{
+    struct peer_fixture *b = *state;
+    raft_term term = message_to_2(RAFT_MSG_SNAP).term;
+    struct strv urls = {NULL, 0};
+    strv_add(&urls, SLICE_LIT("http://them:2380"));
+    peer_remote_add(b->t, 2, &urls);
+    strv_deinit(&urls);
+    fixture_slow_link(b);
+    snapshot_send(b, 2000000);
+    peer_cancel_old_snapshots(b->t, term);
+    sim_advance_ms(b->sim, 5000);
+    assert_true(b->snapshots_failed == 0 && b->released == 0);
+    peer_cancel_old_snapshots(b->t, term + 1);
+    sim_advance_ms(b->sim, 100);
+    assert_true(b->snapshots_failed == 1 && b->released == 1);
+}
+
 static void snapshot_send_reports_its_outcome(void **state)
 {
     struct peer_fixture *b = *state;
@@ -591,6 +609,7 @@ int main(void)
         CASE(interrupted_snapshot_leaves_no_file),
         CASE(slow_disk_applies_backpressure),
         CASE(slow_snapshot_is_sent_once),
+        CASE(snapshot_of_an_old_term_is_canceled),
         CASE(snapshot_send_reports_its_outcome),
         CASE(synchronous_endpoints_respond),
         CASE(stopping_member_rejects_renewals_with_503),
