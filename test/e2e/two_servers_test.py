@@ -26,7 +26,11 @@ def test_one_server_is_lost(t):
     with contextlib.ExitStack() as stack:
         lab = Lab(t, stack)
         small = lab.leader
-        small.env |= dict(re.findall(r'(CAIRN_\w+)=(\w+)', (ROOT / 'docs/how-to/two-servers.md').read_text()))
+        limit, priority = re.findall(r'(CAIRN_\w+)=(\w+)', (ROOT / 'docs/how-to/two-servers.md').read_text())
+        for server in {*lab.cluster.members} - {small}:
+            server.env |= [limit]
+            lab.restart(server)
+        small.env |= [limit, priority]
         lab.delay(small, 0.05)
         lab.restart(small)
         first = until('a server leads', lambda: (m := lab.cluster.leader()) is not small and m)
