@@ -111,6 +111,9 @@ def test_invalid_values_are_rejected(t):
     for values, error in [('replicas=4', 'replicas'), ('replicas=0', 'replicas'), ('replicas=5,replicaCount=3', 'differ'),
                           ('auth.rbac.create=true', 'authentication'), ('auth.rbac.allowNoneAuthentication=false', 'authentication'),
                           ('auth.client.secureTransport=true', 'client'), ('tls.mode=none,peer.secureTransport=true', 'need TLS'),
+                          ('tls.mode=none,tls.secret=x', 'need TLS'), ('tls.mode=none,auth.tls.existingSecret=x', 'need TLS'),
+                          ('autoCompactionMode=revision', 'never compact'), ('networkPolicy.clients[0].podSelector.a=b', 'matchLabels'),
+                          ('networkPolicy.monitoring[0].ipBlock.cidr=10.0.0.0/8', 'lock out'),
                           ('service.port=80', 'port'), ('image.repository=milvusdb/etcd', "to Cairn's"),
                           ('tls.mode=off', 'mode'), ('tls.mode=cert-manager', 'Set tls.issuer.name'),
                           ('storage.generation=null', 'generation'), ('backup.restore=lastest', 'restore'),
@@ -118,6 +121,14 @@ def test_invalid_values_are_rejected(t):
         assert error in template(t, '--set', values, ok=False)
     for name in ('1db', 'my.db', 'x' * 47):
         assert 'Choose a release name' in template(t, release=name, ok=False)
+
+
+def test_values_take_effect(t):
+    for values, text in [('settings.ETCD_AUTO_COMPACTION_MODE=periodic', '"1h"'), ('autoCompactionRetention=null', '"1h"'),
+                         ('global.defaultStorageClass=fast', 'storageClassName: "fast"'), ('persistence.storageClass=-', 'storageClassName: ""'),
+                         ('podSecurityContext.seccompProfile.type=Localhost', 'type: Localhost')]:
+        assert text in template(t, '--set', values)
+    assert 'COMPACTION' not in template(t, '--set', 'autoCompactionRetention=')
 
 
 def test_alerts_cover_one_release_and_its_missing_pods(t):

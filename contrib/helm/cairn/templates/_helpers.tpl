@@ -104,8 +104,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 automountServiceAccountToken: false
 enableServiceLinks: false {{- /* a Service named cairn or etcd would add variables that look like settings */}}
 securityContext:
-  {{- $fixed := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault") }}
-  {{- merge $fixed (.Values.podSecurityContext | default dict) | toYaml | nindent 2 }}
+  {{- $fixed := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" }}
+  {{- $given := omit (.Values.podSecurityContext | default dict) "enabled" }}
+  {{- merge $fixed $given (dict "seccompProfile" (dict "type" "RuntimeDefault")) | toYaml | nindent 2 }}
 imagePullSecrets:
   {{- range concat .Values.image.pullSecrets ((.Values.global).imagePullSecrets | default list) }}
   - {{ ternary (dict "name" .) . (kindIs "string" .) | toJson }}

@@ -25,6 +25,9 @@ spec:
     - {name: peer, port: 2380, targetPort: peer}
     - {name: metrics, port: 2381, targetPort: metrics}
 {{- $policy := .Values.networkPolicy | default dict }}
+{{- if and (ne .Values.tls.mode "none") $policy.monitoring (not $policy.clients) }}
+{{- fail "networkPolicy.monitoring creates a policy that would lock out all clients. List them in networkPolicy.clients." }}
+{{- end }}
 {{- if or (eq .Values.tls.mode "none") $policy.clients $policy.monitoring }}
 {{- range dig "spec" "ingress" list (lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace $name) }}
 {{- if not (or .from $policy.clients) }}

@@ -4,8 +4,8 @@
 {{- if or $rbac.create $rbac.enabled $rbac.rootPassword ($auth.token).enabled (not (dig "allowNoneAuthentication" true $rbac)) }}
 {{- fail "The chart does not set up authentication. Switch off auth.rbac and auth.token, and follow docs/how-to/authentication.md." }}
 {{- end }}
-{{- if and (eq .Values.tls.mode "none") (or ($auth.tls).enabled (.Values.client).secureTransport (.Values.peer).secureTransport) }}
-{{- fail "auth.tls.enabled and secureTransport need TLS. Set tls.mode to pki or cert-manager." }}
+{{- if and (eq .Values.tls.mode "none") (or .Values.tls.secret .Values.tls.adminSecret .Values.tls.issuer.name ($auth.tls).existingSecret ($auth.tls).enabled (.Values.client).secureTransport (.Values.peer).secureTransport) }}
+{{- fail "tls.secret, tls.adminSecret, tls.issuer, auth.tls and secureTransport need TLS. Set tls.mode to pki or cert-manager." }}
 {{- end }}
 {{- if regexMatch "(bitnami|bitnamilegacy|milvusdb)/etcd$" .Values.image.repository }}
 {{- fail (printf "%s is the parent chart's image of etcd. Set image.registry, image.repository and image.tag to Cairn's." .Values.image.repository) }}

@@ -34,9 +34,12 @@
 {{- range $key, $value := .Values.settings }}
 {{- $_ = set $settings $key $value }}
 {{- end }}
-{{- if not (pick $settings "ETCD_AUTO_COMPACTION_MODE" "ETCD_AUTO_COMPACTION_RETENTION" "CAIRN_STANDBY_OF") }}
-{{- with .Values.autoCompactionRetention }}
-{{- $_ = merge $env (dict "ETCD_AUTO_COMPACTION_RETENTION" . "ETCD_AUTO_COMPACTION_MODE" ($.Values.autoCompactionMode | default "periodic")) }}
+{{- /* The default is repeated here, because --reuse-values keeps the defaults of an older chart. */}}
+{{- $retention := ternary .Values.autoCompactionRetention "1h" (hasKey .Values "autoCompactionRetention") }}
+{{- if and $retention (not (pick $settings "ETCD_AUTO_COMPACTION_RETENTION" "CAIRN_STANDBY_OF")) }}
+{{- $_ = merge $settings (dict "ETCD_AUTO_COMPACTION_RETENTION" $retention "ETCD_AUTO_COMPACTION_MODE" (.Values.autoCompactionMode | default "periodic")) }}
+{{- if and (eq $settings.ETCD_AUTO_COMPACTION_MODE "revision") (regexMatch "[hms]" (toString $retention)) }}
+{{- fail (printf "The compaction mode is revision, so %v would never compact. Set autoCompactionRetention to a number of revisions." $retention) }}
 {{- end }}
 {{- end }}
 {{- range $key, $value := $settings }}
@@ -154,8 +157,8 @@ spec:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with include "cairn.either" (list .Values.storage.className "" (.Values.persistence).storageClass "storage.className and persistence.storageClass") }}
-        storageClassName: {{ . | quote }}
+        {{- with include "cairn.either" (list .Values.storage.className "" (.Values.persistence).storageClass "storage.className and persistence.storageClass") | default (.Values.global).storageClass | default (.Values.global).defaultStorageClass }}
+        storageClassName: {{ ternary "" . (eq . "-") | quote }}
         {{- end }}
         resources:
           requests:
