@@ -58,7 +58,7 @@ MASKS = [
     (re.compile(r'("dbSize(?:InUse)?":)\d+'), r'\1SIZE'),
     (re.compile(r'("DBSize(?:InUse)?" : )\d+'), r'\1SIZE'),
     (re.compile(r'("totalSize":)\d+'), r'\1SIZE'),
-    # Patch version. Cairn reports the newest etcd patch release that it was compared with.
+    # Patch version. Cairn reports one fixed patch release for each minor version.
     (re.compile(r'\b(3\.[4-7])\.\d+\b'), r'\1.PATCH'),
     # Log timestamps (etcdctl 3.4) and whole log lines in console format (etcdutl).
     (re.compile(r'^\d{4}-\d\d-\d\d \d\d:\d\d:\d\d\.\d+ ', re.M), ''),
