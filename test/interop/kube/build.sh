@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Builds a Kubernetes binary from the Go module proxy, for kube_apiserver_test.py. Takes about five minutes and 1 GB.
+# Builds a Kubernetes binary from the Go module proxy, for kube_apiserver_test.py. Takes about ten minutes and 1 GB.
 # The name of the output file selects the binary:
-#   test/interop/kube/build.sh 1.34.1 /somewhere/kube-apiserver
-#   test/interop/kube/build.sh 1.34.1 /somewhere/kube-controller-manager
+#   test/interop/kube/build.sh 1.37.3 /somewhere/kube-apiserver
+#   test/interop/kube/build.sh 1.37.3 /somewhere/kube-controller-manager
 set -eu
 version=$1 out=$(realpath -m "$2")
 program=k8s.io/kubernetes/cmd/$(basename "$out")

@@ -601,22 +601,14 @@ static void outgoing_request_tries_each_url(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        CASE(posted_messages_are_validated),
-        CASE(total_body_size_is_limited),
-        CASE(unknown_senders_become_remotes),
-        CASE(received_snapshot_is_saved),
-        CASE(invalid_snapshot_is_rejected),
-        CASE(interrupted_snapshot_leaves_no_file),
-        CASE(slow_disk_applies_backpressure),
-        CASE(slow_snapshot_is_sent_once),
-        CASE(snapshot_of_an_old_term_is_canceled),
-        CASE(snapshot_send_reports_its_outcome),
-        CASE(synchronous_endpoints_respond),
-        CASE(stopping_member_rejects_renewals_with_503),
-        CASE(asynchronous_endpoints_respond),
-        CASE(endpoints_survive_aborted_requests),
-        CASE(outgoing_request_tries_each_url),
-        CASE(snapshot_read_outlives_its_peer),
+        CASE(posted_messages_are_validated),       CASE(total_body_size_is_limited),
+        CASE(unknown_senders_become_remotes),      CASE(received_snapshot_is_saved),
+        CASE(invalid_snapshot_is_rejected),        CASE(interrupted_snapshot_leaves_no_file),
+        CASE(slow_disk_applies_backpressure),      CASE(slow_snapshot_is_sent_once),
+        CASE(snapshot_of_an_old_term_is_canceled), CASE(snapshot_send_reports_its_outcome),
+        CASE(synchronous_endpoints_respond),       CASE(stopping_member_rejects_renewals_with_503),
+        CASE(asynchronous_endpoints_respond),      CASE(endpoints_survive_aborted_requests),
+        CASE(outgoing_request_tries_each_url),     CASE(snapshot_read_outlives_its_peer),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
