@@ -140,7 +140,8 @@ def verify_and_roll_back(r):
 def corruption(r):
     doctor, restart, compare, clear = r.blocks(CORRUPTION, 4)
     r.at('m3', f'systemctl stop cairn; truncate -s 8192 {DATA}/member/snap/db')
-    assert 'm3' in r.run(doctor._replace(text=f'{doctor.text} || [ $? = 1 ]'))  # 1: warnings
+    # Status 1 means warnings. If m3 was the uploader, the backup is critical until another member takes over.
+    assert 'm3' in succeeds(r, doctor._replace(text=f'{doctor.text} || [ $? = 1 ]'))
     r.run(restart)
     r.wait_healthy()
     r.assert_equal()
