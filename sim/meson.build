@@ -19,10 +19,10 @@ if get_option('tests')
   simulator = executable('simulator', simulator_sources, include_directories: inc,
     dependencies: [machine_dep, restore_dep])
 
-  # Seeds 1 to 50 run in `make test`. CI adds 50 more, one seed of every scenario and a determinism check. The rest is nightly.
+  # Seeds 1 to 50 run in `make test`. CI adds one seed of every scenario and a determinism check. The rest is nightly.
   foreach first : range(1, 200, 25)
     test('sim-seeds-@0@'.format(first), simulator, args: ['--from', first.to_string(), '--count', '25'],
-      suite: ['seeds', 'sim', 'sim-more', 'sim-more'][first / 50], timeout: 1200)
+      suite: first <= 50 ? 'seeds' : 'sim-more', timeout: 1200)
   endforeach
   test('sim-scenarios', simulator, args: ['--scenario', 'all'], suite: 'sim', timeout: 1200, priority: 1)
   test('sim-scenarios-more', simulator, args: ['--scenario', 'all', '--from', '2', '--count', '4'], suite: 'sim-more',

@@ -29,7 +29,7 @@ packages() {
     containers) echo "$(packages test) $(packages push) libseccomp2 nftables" ;;
     check) echo "$(packages fuzz) python3 python3-venv clang-format clang-tidy" ;;
     bench) echo "$(packages clients) nghttp2-client valgrind" ;;
-    fuzz) echo "$(packages unit) clang llvm libclang-rt-dev" ;;
+    fuzz) echo "$(packages unit) clang lld llvm libclang-rt-dev" ;;
     # The static build compiles wslay from its source, so it needs no libwslay-dev:arm64.
     arm64)
         echo "gcc-aarch64-linux-gnu qemu-user-static libc6-dev:arm64 libuv1-dev:arm64" \

@@ -24,13 +24,13 @@ if ! echo 'int LLVMFuzzerTestOneInput(const char *p, long n) { return p[n] & 0; 
 fi
 rm -f "$probe"
 if [ ! -f "$build/build.ninja" ]; then
-    CC=clang meson setup "$build" -Dfuzz=true -Doptimization=$optimization -Dtests=false -Db_sanitize=address,undefined \
+    CC=clang CC_LD=lld meson setup "$build" -Dfuzz=true -Doptimization=$optimization -Dtests=false -Db_sanitize=address,undefined \
         -Db_lundef=false ${CI:+-Dwerror=true} >"$build.log" 2>&1 || { tail -5 "$build.log"; rm -f "$build.log"
         echo "the fuzz build cannot be set up here (clang runtime missing?)"; exit 77; }
     rm -f "$build.log"
 fi
-[ "$target" != --build-only ] || exec ninja -C "$build" -j "$(nproc)"
-ninja -C "$build" >/dev/null || { ninja -C "$build" | tail -20; exit 1; }
+[ "$target" != --build-only ] || exec ninja -C "$build" -j "$(nproc)" fuzz-programs
+ninja -C "$build" fuzz-programs >/dev/null || { ninja -C "$build" fuzz-programs | tail -20; exit 1; }
 
 # Runs one target and logs to NAME.log in the build directory. Prints only if the target fails.
 run_one() {

@@ -494,6 +494,7 @@ static void ctx_destroy(void *ctx)
 static void configure(const struct ctx *c, struct member_fixture *m, struct env_disk *disk)
 {
     member_fixture_init(m, disk);
+    m->config.wal_segment_bytes = 128 << 10; /* each recovery reads a whole segment */
     if (c->w->configure != NULL) {
         c->w->configure(&m->config);
     }

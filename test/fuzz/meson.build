@@ -1,5 +1,6 @@
 # libFuzzer targets (clang, -Dfuzz=true), one program per file. Run one with `make fuzz T=name SECS=n`.
 if get_option('fuzz')
+  fuzz_programs = []
   fuzz_targets = {
     'audit_fields': [audit_dep], 'auth_copy': [auth_dep], 'auth_record': [auth_dep], 'auth_token': [auth_dep],
     'backup_cms': [backup_repository_dep, crypto_dep], 'backup_name': [backup_repository_dep], 'backup_object': [backup_repository_dep],
@@ -34,7 +35,7 @@ if get_option('fuzz')
   }
   foreach name, deps : fuzz_targets
     if fs.exists(name + '_fuzz.c')
-      executable(name + '_fuzz', [name + '_fuzz.c'] + fuzz_extra.get(name, []),
+      fuzz_programs += executable(name + '_fuzz', [name + '_fuzz.c'] + fuzz_extra.get(name, []),
         include_directories: [inc, include_directories('..', '../lib')], dependencies: deps,
         c_args: ['-fsanitize=fuzzer'], link_args: ['-fsanitize=fuzzer'])
     endif
@@ -48,14 +49,15 @@ if get_option('fuzz')
     cost_link_args += '-Wl,--wrap=' + name
   endforeach
   foreach name : ['cost_grpc', 'cost_http1', 'cost_http2', 'cost_proxy']
-    executable(name + '_fuzz', [name + '_fuzz.c', 'cost.c', 'cost_input.c', 'cost_meter.c'],
+    fuzz_programs += executable(name + '_fuzz', [name + '_fuzz.c', 'cost.c', 'cost_input.c', 'cost_meter.c'],
       include_directories: inc, dependencies: [node_dep, proxy_dep, sim_dep, zlib_dep],
       c_args: ['-fsanitize=fuzzer'], link_args: cost_link_args)
   endforeach
   # The fake backend precedes the real backend's library on the link line, so the linker uses its functions.
   foreach name : ['mvcc_index', 'mvcc_restore']
-    executable(name + '_fuzz', [name + '_fuzz.c', '../lib/fake_backend.c'],
+    fuzz_programs += executable(name + '_fuzz', [name + '_fuzz.c', '../lib/fake_backend.c'],
       include_directories: [inc, include_directories('..')], dependencies: mvcc_dep,
       c_args: ['-fsanitize=fuzzer'], link_args: ['-fsanitize=fuzzer'])
   endforeach
+  alias_target('fuzz-programs', fuzz_programs)
 endif

@@ -69,10 +69,14 @@ class Call:
 
 
 class Client:
-    """One plaintext connection to a local port. It sends `token` with every call."""
+    """One connection to a local port. It sends `token` with every call. `tls` has the paths of the CA, key and certificate."""
 
-    def __init__(self, port, token=None):
-        self.channel, self.token = grpc.insecure_channel(f'ipv4:127.0.0.1:{port}', OPTIONS), token
+    def __init__(self, port, token=None, tls=()):
+        target, self.token = f'ipv4:127.0.0.1:{port}', token
+        if tls:
+            self.channel = grpc.secure_channel(target, grpc.ssl_channel_credentials(*(path.read_bytes() for path in tls)), OPTIONS)
+        else:
+            self.channel = grpc.insecure_channel(target, OPTIONS)
         _clients.append(self)
 
     def start(self, path, request=None, headers=(), **fields):

@@ -1,11 +1,14 @@
 """Clusters whose members use --join and the built-in PKI, and a load that records every acknowledged write."""
+import contextlib
 import http.client
+import itertools
 import json
 import shutil
 import threading
 import time
 
 from cairn_test import HANG_S, free_port, until
+from grpc_client import Client, Status
 from pki import PkiCluster, PkiMember
 
 # A replacement may first have to wait 30 s after the previous one.
@@ -119,13 +122,15 @@ class Writers:
             thread.join()
 
     def run(self, member):
-        count = 0
+        keys, admin = (f'load/{member.name}/{n}' for n in itertools.count()), self.cluster.dir / 'admin.pem'
         while not self.is_stopped:
-            count += 1
-            key = f'load/{member.name}/{count}'
-            if member.ctl('put', key, 'v', '--dial-timeout=1s', '--command-timeout=2s', ok=False)[2] == 0:
-                self.acked.append(key)
-            time.sleep(0.05)
+            client = Client(member.client_port, tls=(self.cluster.dir / 'member/ca.crt', admin, admin))
+            with contextlib.closing(client), contextlib.suppress(Status):
+                while not self.is_stopped:
+                    client.put((key := next(keys)).encode(), b'v')
+                    self.acked.append(key)
+                    time.sleep(0.05)
+            time.sleep(0.25)
 
     def check(self):
         """Asserts that every member has every acknowledged write."""

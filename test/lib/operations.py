@@ -16,7 +16,7 @@ import time
 
 import pytest
 
-from cairn_test import ROOT
+from cairn_test import ROOT, until
 from machines import ADDRESSES, ADMIN, Site
 
 DOCS = ROOT / 'docs'
@@ -268,13 +268,8 @@ class Run:
 
     def wait_healthy(self):
         """Waits until all members pass `endpoint health`."""
-        end = time.monotonic() + HANG_S
-        while True:
-            out, err, rc = self.admin('cairnctl endpoint health --cluster', ok=False)
-            if rc == 0:
-                return
-            assert time.monotonic() < end, out + err
-            time.sleep(0.2)
+        health = functools.partial(self.admin, 'cairnctl endpoint health --cluster', ok=False)
+        until('the members are healthy', lambda: health()[2] == 0, HANG_S, health)
 
     def member_names(self):
         """Returns the sorted member names."""
@@ -282,10 +277,5 @@ class Run:
 
     def assert_equal(self):
         """Waits until all members report the same hash."""
-        end = time.monotonic() + HANG_S
-        while True:
-            out = self.admin('cairnctl endpoint hashkv --cluster')[0]
-            if len({line.split(', ')[1] for line in out.splitlines()}) == 1:
-                return
-            assert time.monotonic() < end, out
-            time.sleep(0.2)
+        hashes = functools.partial(self.admin, 'cairnctl endpoint hashkv --cluster')
+        until('the hashes are equal', lambda: len({line.split(', ')[1] for line in hashes()[0].splitlines()}) == 1, HANG_S, hashes)
