@@ -79,6 +79,30 @@ def test_restored_cluster_replaces_a_member_and_is_restored_again(t, pin):
     assert_backup_is_sound(c)
 
 
+@pytest.mark.nightly
+def test_upgrade_and_rollback_under_load(t):
+    """A member also replaces itself while the versions are mixed, in each direction. The previous release restores the backup."""
+    c = JoinCluster(t, args=encrypted_backup(t))
+    previous, current = str(t.previous_release()), str(t.bin('cairn'))
+    for m in c.members:
+        m.binary = previous
+    bootstrap_with_users(c)
+    with Writers(c) as writers:
+        for binary in current, previous:
+            for m in c.members:
+                m.stop()
+                m.binary = binary
+                c.wait([m.start()])
+                if m is c.members[0]:
+                    before = c.listed()
+                    c.wait_replaced(m.wipe().start(), before)
+                backup(c, 'wait')
+                assert_has_data_and_users(c)
+    writers.check()
+    lose_and_restore(c)
+    writers.check()
+
+
 def start_standby(c):
     """Starts a standby of the only member, with the same CAs. It replaces that member in `c`. Returns both."""
     source, = c.members
