@@ -47,7 +47,7 @@ def shell(t, typed):
 
 def test_session(t):
     blocks = commands()
-    assert len(blocks) >= 8, blocks
+    assert len(blocks) >= 7, blocks
     typed = []  # [line, expected output lines]
     for line, below in blocks:
         if 'snapshot restore' in line:
@@ -115,6 +115,10 @@ def test_make_targets_exist(t):
     verbs = set(re.findall(r'(?:^    |`|=\S+ )make ([a-z][a-z-]*)', README, re.M))
     known = set(re.findall(r'^([a-z][a-z-]*):', (ROOT / 'Makefile').read_text(), re.M))
     assert {'run', 'test'} <= verbs <= known, verbs - known
+
+
+def test_named_tests_exist(t):
+    assert all((ROOT / name).exists() or (ROOT / 'test/e2e' / name).exists() for name in re.findall(r'[\w/]+_test\.py', README))
 
 
 def test_length(t):

@@ -13,6 +13,7 @@ import ssl
 import subprocess
 import sys
 import time
+import types
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / 'lib'), str(HERE)]
@@ -47,6 +48,14 @@ class ApiServer:
             '--service-cluster-ip-range', '10.0.0.0/24', '--event-ttl', '1h',
             '--disable-admission-plugins', 'ServiceAccount', *args]
         self.start()
+
+    @classmethod
+    def on_machines(cls, r):
+        """Starts one in front of `r`, an Installed cluster. The caller must be in r.network()."""
+        pki = r.site.shared / 'pki'
+        return cls(r.t, [types.SimpleNamespace(url=f'https://10.0.0.{i}:2379') for i in (1, 2, 3)],
+                   ['--advertise-address=10.0.0.100', f'--etcd-cafile={pki}/member/ca.crt', f'--etcd-certfile={pki}/admin.pem',
+                    f'--etcd-keyfile={pki}/admin.pem'])
 
     @staticmethod
     def etcd_certs(member):

@@ -5,7 +5,6 @@ All members lose their data and are restored from a backup. Every informer cache
 no controller is restarted and one apiserver keeps running throughout.
 """
 import time
-import types
 
 import cluster
 import reference
@@ -85,11 +84,8 @@ def test_informers_recover_after_each_cairnctl_restore(t):
     t.reference('3.7')
     r = Installed(t)
     r.start_all()
-    pki = r.site.shared / 'pki'
     with r.network():
-        api = ApiServer(t, [types.SimpleNamespace(url=f'https://10.0.0.{i}:2379') for i in (1, 2, 3)],
-                        ['--advertise-address=10.0.0.100', f'--etcd-cafile={pki}/member/ca.crt', f'--etcd-certfile={pki}/admin.pem',
-                         f'--etcd-keyfile={pki}/admin.pem'])
+        api = ApiServer.on_machines(r)
         informers = [Informers(api)]
 
         def write(first):

@@ -329,6 +329,8 @@ static void consequences_print(const struct manual_restore *m)
     manual_print(
         m, "The restore needs %s. The cluster is unavailable until each has left the old one.%s",
         buf_cstr(&names), buf_cstr(&silent));
+    manual_print(m, "With Kubernetes, stop kube-controller-manager until the restore has finished. "
+                    "It can delete restored objects.");
     buf_deinit(&names);
     buf_deinit(&silent);
 }

@@ -832,7 +832,7 @@ static const struct cli_cmd root_cmds[] = {
      .detail = "Run it as root on one member of a cluster with --join. It verifies the source and "
                "asks before it changes anything. "
                "It then prints the `rejoin` command for the other machines that have data.\n\n"
-               "The new cluster starts above all earlier revisions, so Kubernetes needs no "
+               "The new cluster starts above all earlier revisions, so kube-apiserver needs no "
                "restart. Old data is moved aside, never deleted. "
                "If the command is interrupted, run it again, or with --cancel.",
      .example =
