@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -158,7 +159,8 @@ func (m *member) replaceBootstrap(flags []string) (isChanged bool) {
 func (m *member) erase() error {
 	kill(m)
 	m.annotateLog(erasedNote)
-	return os.RemoveAll(m.dataDir())
+	// Without the sync, a power cut would bring the data back.
+	return errors.Join(os.RemoveAll(m.dataDir()), commands("sync --file-system "+filepath.Dir(m.dataDir())))
 }
 
 const erasedNote = "data directory erased"
