@@ -7,6 +7,7 @@
  */
 #include "net/conn_pool.h"
 
+#include "base/hash.h"
 #include "base/list.h"
 
 struct net_conn_pool {
@@ -15,6 +16,7 @@ struct net_conn_pool {
     size_t count;
     size_t idle_max; /* 0 after net_conn_pool_stop */
     uint64_t idle_ms;
+    uint64_t dial_key_hash, next_dial_ms; /* of the last admitted new connection */
 };
 
 struct entry {
@@ -78,23 +80,43 @@ void net_conn_pool_destroy(struct net_conn_pool *pool)
     mem_free(pool);
 }
 
-struct net_http_client *net_conn_pool_take(struct net_conn_pool *pool, const char *key,
-                                           const struct net_http_client_events *events, void *arg)
+static struct entry *entry_find(struct net_conn_pool *pool, const char *key)
 {
-    if (pool == NULL) {
-        return NULL;
-    }
     LIST_FOREACH (&pool->idle, n) {
         struct entry *e = LIST_ENTRY(n, struct entry, node);
         /* The timer can be overdue, because a command-line tool does not run its loop between
          * calls. */
         if (strcmp(e->key, key) == 0 && env_mono_ms(pool->env) < e->expires_ms &&
             net_http_client_can_begin(e->client)) {
-            net_http_client_set_events(e->client, events, arg);
-            return entry_remove(e);
+            return e;
         }
     }
     return NULL;
+}
+
+bool net_conn_pool_admit(struct net_conn_pool *pool, const char *key)
+{
+    if (pool == NULL || entry_find(pool, key) != NULL) {
+        return true;
+    }
+    uint64_t hash = fnv1a64(key, strlen(key)), now_ms = env_mono_ms(pool->env);
+    if (hash == pool->dial_key_hash && now_ms < pool->next_dial_ms) {
+        return false;
+    }
+    pool->dial_key_hash = hash;
+    pool->next_dial_ms = now_ms + NET_DIAL_INTERVAL_MS;
+    return true;
+}
+
+struct net_http_client *net_conn_pool_take(struct net_conn_pool *pool, const char *key,
+                                           const struct net_http_client_events *events, void *arg)
+{
+    struct entry *e = pool == NULL ? NULL : entry_find(pool, key);
+    if (e == NULL) {
+        return NULL;
+    }
+    net_http_client_set_events(e->client, events, arg);
+    return entry_remove(e);
 }
 
 void net_conn_pool_put(struct net_conn_pool *pool, const char *key, struct net_http_client *client)

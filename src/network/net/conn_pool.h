@@ -17,6 +17,8 @@
 
 struct net_conn_pool;
 
+enum { NET_DIAL_INTERVAL_MS = 10 };
+
 /* Creates a pool that keeps up to `idle_max` connections, each for `idle_ms`. */
 struct net_conn_pool *net_conn_pool_create(struct env *env, size_t idle_max, uint64_t idle_ms);
 /* Closes the idle connections and stops keeping new ones. */
@@ -24,6 +26,10 @@ void net_conn_pool_stop(struct net_conn_pool *pool);
 /* Stops and frees the pool. */
 void net_conn_pool_destroy(struct net_conn_pool *pool);
 
+/* Returns whether a request for `key` may start now: a connection is idle, or the caller may open
+ * one. Callers with the same key may do so once per NET_DIAL_INTERVAL_MS, because each TLS
+ * handshake occupies the event loop for milliseconds. */
+bool net_conn_pool_admit(struct net_conn_pool *pool, const char *key);
 /* Removes and returns the newest connection that was put with `key`, or NULL if there is none. It
  * can begin a request and reports to `events` and `arg` from now on. */
 struct net_http_client *net_conn_pool_take(struct net_conn_pool *pool, const char *key,

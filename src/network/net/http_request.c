@@ -29,6 +29,8 @@ struct net_request_handle {
     struct net_exchange exchange;
     struct env_timer timer; /* attempt timeout; also triggers the next step */
     size_t url_index;
+    bool is_waiting; /* for net_conn_pool_admit */
+    uint64_t waited_ms;
     int err; /* result of the attempt, once it has ended */
 };
 
@@ -50,6 +52,14 @@ static void attempt(struct net_request_handle *a)
 {
     bool is_last = a->url_index + 1 == a->urls.count;
     a->exchange.url = a->urls.items[a->url_index];
+    /* An earlier URL may refuse connections, and must then fail over at any rate of requests. */
+    a->is_waiting = is_last && a->waited_ms < a->request.url_timeout_ms / 2 &&
+                    !net_conn_pool_admit(a->request.pool, a->exchange.url);
+    if (a->is_waiting) {
+        a->waited_ms += NET_DIAL_INTERVAL_MS;
+        timer_start(a, NET_DIAL_INTERVAL_MS);
+        return;
+    }
     /* A URL that drops packets must leave time for the next within the caller's own deadline. */
     a->exchange.server.connect_timeout_ms = a->request.url_timeout_ms / (is_last ? 1 : 4);
     timer_start(a, a->request.url_timeout_ms);
@@ -69,11 +79,15 @@ static void handle_free(struct net_request_handle *a)
     mem_free(a);
 }
 
-/* The attempt has finished or timed out. */
+/* The attempt has finished, has timed out or is still to start. */
 static void timer_fire(struct env_timer *timer)
 {
     struct net_request_handle *a = container_of(timer, struct net_request_handle, timer);
     struct net_exchange *x = &a->exchange;
+    if (a->is_waiting) {
+        attempt(a);
+        return;
+    }
     if (net_http_client_has_progressed(x->client)) {
         timer_start(a, a->request.url_timeout_ms);
         return;

@@ -7,6 +7,7 @@
  * url_timeout_ms, which restarts while a large body is still moving. The response body is limited to LIMIT_HTTP_RESPONSE_BYTES.
  *
  * Each attempt is one exchange (net/http_exchange.h), which uses the pool only if it is idempotent.
+ * The last URL first waits for net_conn_pool_admit, for up to half of url_timeout_ms.
  *
  * Thread: the event loop of `env`.
  */

@@ -9,12 +9,11 @@
 
 #include <cmocka.h>
 
-#include "base/limits.h"
 #include "fixture.h"
 
 #define OK "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
 
-enum { MANY = LIMIT_HTTP_IDLE_CONNS + 2 };
+enum { IDLE_MAX = 8, MANY = IDLE_MAX + 2 };
 
 struct outcome {
     bool must_not_repeat; /* input */
@@ -74,7 +73,7 @@ static void exchange(struct peer_fixture *b, struct net_conn_pool *pool, size_t 
 
 static struct net_conn_pool *peer_pool_create(struct peer_fixture *b)
 {
-    return net_conn_pool_create(b->local_env, LIMIT_HTTP_IDLE_CONNS, NET_REQUEST_IDLE_MS);
+    return net_conn_pool_create(b->local_env, IDLE_MAX, NET_REQUEST_IDLE_MS);
 }
 
 static void connection_is_reused(void **state)
@@ -180,7 +179,7 @@ static void pool_size_is_limited(void **state)
     for (size_t i = 0; i < MANY; i++) {
         (void)request_start(b, pool, &g[i]);
     }
-    sim_advance_ms(b->sim, 20);
+    sim_advance_ms(b->sim, 200);
     assert_int_equal(b->accepted_count, MANY);
     for (size_t i = 0; i < MANY; i++) {
         raw_send(b, &b->accepted[i], OK);
@@ -191,7 +190,32 @@ static void pool_size_is_limited(void **state)
         assert_true(g[i].count == 1 && g[i].err == 0);
         open += b->accepted[i].is_eof ? 0 : 1;
     }
-    assert_int_equal(open, LIMIT_HTTP_IDLE_CONNS);
+    assert_int_equal(open, IDLE_MAX);
+    net_conn_pool_destroy(pool);
+}
+
+/* A connection for each would mean as many TLS handshakes in one iteration of the event loop. */
+static void burst_shares_a_few_connections(void **state)
+{
+    enum { BURST = 20 };
+    struct peer_fixture *b = *state;
+    struct outcome g = {0};
+    unsigned answered[BURST] = {0};
+    struct net_conn_pool *pool = peer_pool_create(b);
+    for (size_t i = 0; i < BURST; i++) {
+        (void)request_start(b, pool, &g);
+    }
+    net_request_cancel(request_start(b, pool, &g));
+    for (int ms = 0; ms < 200; ms++) {
+        sim_advance_ms(b->sim, 1);
+        for (size_t i = 0; i < b->accepted_count; i++) {
+            for (; answered[i] < requests_in(&b->accepted[i]); answered[i]++) {
+                raw_send(b, &b->accepted[i], OK);
+            }
+        }
+    }
+    assert_true(g.count == BURST && g.err == 0);
+    assert_true(b->accepted_count >= 2 && b->accepted_count <= BURST / 2);
     net_conn_pool_destroy(pool);
 }
 
@@ -205,6 +229,7 @@ int main(void)
         CASE(unusable_connection_is_not_pooled),
         CASE(closed_connection_is_retried_once),
         CASE(other_requests_are_sent_at_most_once),
+        CASE(burst_shares_a_few_connections),
         CASE(pool_size_is_limited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
