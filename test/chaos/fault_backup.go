@@ -146,6 +146,8 @@ func injectDivergence(f *fault) error {
 		return err
 	}
 	f.targets = []*member{m}
+	f.workload.keepsHistory.Store(true) // members cannot be compared while they compact (docs/internals/integrity.md)
+	defer f.workload.keepsHistory.Store(false)
 	m.allowExit(f.name) // it exits if no peer can send a database
 	resume := f.quiet() // a member that misses many writes receives a snapshot, which would replace the wrong value
 	defer resume()
@@ -234,7 +236,9 @@ func (w *workload) compactPastBackup(via *member) error {
 // resync restarts a member after it has detected its divergence, and returns when it serves the correct value.
 func resync(m *member) error {
 	var restarted time.Time
-	return eventually(func(ctx context.Context) error {
+	return retry(3*hangTimeout, func() error { // for the last compaction, a pass of the check and the resync
+		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+		defer cancel()
 		response, err := m.admin.Get(ctx, forgedKey, clientv3.WithSerializable())
 		switch {
 		case err == nil && len(response.Kvs) == 1 && string(response.Kvs[0].Value) == forgedValue:
