@@ -158,16 +158,19 @@ static bool is_compacted(struct run *r)
     return true;
 }
 
-/* The members run with the minimum rate of background I/O. A compaction reads the file twice. */
-static uint64_t compaction_io_ms(struct run *r)
+/* The members run with the minimum rate of background I/O. A compaction reads the file twice, and
+ * pauses after each batch of records. */
+static uint64_t compaction_work_ms(struct run *r)
 {
+    enum { RECORD_BYTES_MIN = 40 };
     uint64_t bytes = 0;
     for (unsigned i = 0; i < r->slot_count; i++) {
         if (slot_is_ready(&r->slots[i])) {
             bytes = u64_max(bytes, backend_size_bytes(core_backend(slot_core(&r->slots[i]))));
         }
     }
-    return 2 * bytes * 1000 / RATE_LIMITER_MIN_BYTES;
+    uint64_t batches = bytes / RECORD_BYTES_MIN / r->o.compaction_batch;
+    return 2 * bytes * 1000 / RATE_LIMITER_MIN_BYTES + batches * LIMIT_COMPACTION_SLEEP_MS;
 }
 
 /* Writes and compacts while nothing can be uploaded. */
@@ -183,7 +186,7 @@ static void repository_outage(struct run *r)
     admin_propose(r, WIRE_INTERNAL_COMPACTION, buf_slice(&body));
     (void)run_until(r, admin_is_idle, COMPACTED_MS);
     buf_deinit(&body);
-    uint64_t limit_ms = COMPACTED_MS + compaction_io_ms(r);
+    uint64_t limit_ms = COMPACTED_MS + compaction_work_ms(r);
     if (!r->is_failed && !run_until(r, is_compacted, limit_ms)) {
         run_fail(
             r, "B3: a compaction ends within %" PRIu64 " simulated seconds of a repository outage",

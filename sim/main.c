@@ -290,6 +290,7 @@ int main(int argc, char **argv)
                               "[--verbose]\n");
         return 2;
     }
+    (void)setvbuf(stdout, NULL, _IOLBF, 0); /* a failure on stderr must start a line */
     (void)signal(SIGABRT, on_abort);
     log_sink_set(sink, &a);
     log_level_set(a.is_logging ? LOG_DEBUG : LOG_WARN);

@@ -212,6 +212,15 @@ static void start_clients(struct run *r)
 
 static void final_put(struct run_slot *s);
 
+/* With the slowest disk and a commit per entry, a backlog can outlast several request timeouts.
+ * RUN_HEAL_MS still bounds it. */
+static bool has_backlog(const struct run_slot *s)
+{
+    struct core_status st;
+    core_status(slot_core(s), &st);
+    return st.applied < st.committed;
+}
+
 /* As in etcd, a write is lost if it was forwarded to a deposed leader or over a dead connection. It
  * is also rejected if the member proposed it before learning that authentication was enabled.
  * Without pre-vote and with clock drift, two members may need longer than one request timeout to
@@ -222,7 +231,8 @@ static bool is_retryable(const struct run_request *q)
     bool is_lost = err == ERR_RPC_TIMEOUT_LEADER_FAIL || err == ERR_RPC_TIMEOUT_CONN_LOST ||
                    err == ERR_RPC_TIMEOUT || err == ERR_RPC_CONTEXT_DEADLINE ||
                    err == ERR_RPC_AUTH_OLD_REVISION || err == ERR_RPC_USER_EMPTY;
-    return is_lost && q->slot->member == q->member && q->slot->final_puts < RUN_FINAL_PUTS;
+    return is_lost && q->slot->member == q->member &&
+           (q->slot->final_puts < RUN_FINAL_PUTS || has_backlog(q->slot));
 }
 
 /* Returns true if the member has been removed from the cluster. */
