@@ -50,10 +50,11 @@ class Totals:
 
 def run_batch(exe, first, count, total, scenario=''):
     """Runs `count` seeds. A batch that crashes or hangs is repeated seed by seed to find the failing one."""
+    timeout_s = SEED_MAX_S * (SEEDS_PER_BATCH if scenario == 'all' else count)
     try:
         r = subprocess.run([exe, '--from', str(first), '--count', str(count),
                             *(['--scenario', scenario] if scenario else [])], stdout=subprocess.PIPE,
-                           stderr=subprocess.STDOUT, text=True, errors='replace', timeout=count * SEED_MAX_S)
+                           stderr=subprocess.STDOUT, text=True, errors='replace', timeout=timeout_s)
         text, code = r.stdout, r.returncode
     except subprocess.TimeoutExpired:
         text, code = '', 'timeout'
