@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 const (
@@ -237,9 +237,10 @@ func (w *workload) compactPastBackup(via *member) error {
 func resync(m *member) error {
 	var restarted time.Time
 	return retry(3*hangTimeout, func() error { // for the last compaction, a pass of the check and the resync
-		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+		ctx, cancel := context.WithTimeout(context.Background(), adminTimeout)
 		defer cancel()
-		response, err := m.admin.Get(ctx, forgedKey, clientv3.WithSerializable())
+		// Get would retry the error below until its deadline.
+		response, err := pb.NewKVClient(m.admin.ActiveConnection()).Range(ctx, &pb.RangeRequest{Key: []byte(forgedKey), Serializable: true})
 		switch {
 		case err == nil && len(response.Kvs) == 1 && string(response.Kvs[0].Value) == forgedValue:
 			return nil
