@@ -98,7 +98,7 @@ clean:
 
 ### Test
 
-## test-all       run what CI runs (.ci/run): test, then the slower suites (needs Go and root; about 34 minutes on two cores)
+## test-all       run what CI runs (.ci/run): test, then the slower suites (needs Go and root; 35 to 45 minutes on two cores)
 test-all:
 	@.ci/run
 
