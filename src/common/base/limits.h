@@ -153,7 +153,7 @@
 #define LIMIT_PEER_SNAPSHOT_CHUNK (512u << 10)
 #define LIMIT_PEER_REMOTES 64 /* peers known from headers only */
 #define LIMIT_HTTP_RESPONSE_BYTES                                                                  \
-    (4u << 20)                  /* a peer's response to /members and similar requests */
+    (4u << 20)                   /* a peer's response to /members and similar requests */
 #define LIMIT_HTTP_IDLE_CONNS 64 /* pooled idle connections for requests to peers */
 /* body of /leases and similar requests, as in etcd */
 #define LIMIT_PEER_SMALL_BODY_BYTES (64u << 10)
