@@ -7,7 +7,7 @@ import signal
 import subprocess
 
 from backups import start_with_backup, utl, wait_for_revision
-from cairn_test import HANG_S, free_port, until
+from cairn_test import HANG_S, free_port, open_files, until
 
 READ_ONLY_ERROR = 'read-only view of a recovery point'
 
@@ -138,7 +138,7 @@ def test_closed_by_default(t):
     endpoint = until('serving', lambda: re.search(r'ETCDCTL_ENDPOINTS=(unix://(\S+))', (t.dir / 'mount.log').read_text()))
     assert t.run([str(t.bin('cairnctl')), '--endpoints', endpoint[1], 'get', 'a'])[0] == 'a\nsecret\n'
     assert (t.dir / endpoint[2]).parent.stat().st_mode & 0o077 == 0
-    sockets = {str(fd.readlink()) for fd in pathlib.Path(f'/proc/{p.pid}/fd').iterdir()}
+    sockets = open_files(p).values()
     tcp = [line.split() for name in ('tcp', 'tcp6') if (f := pathlib.Path('/proc/net') / name).exists()
            for line in f.read_text().splitlines()[1:]]
     assert not [row for row in tcp if row[3] == '0A' and f'socket:[{row[9]}]' in sockets]

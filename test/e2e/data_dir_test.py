@@ -5,7 +5,7 @@ import os
 import shutil
 import subprocess
 
-from cairn_test import HANG_S, Skip, until
+from cairn_test import HANG_S, Skip, read_existing, until
 
 
 def failed_start_log(s):
@@ -105,7 +105,8 @@ def test_linked_wal_segments_are_not_recycled(t):
     with next_segment().open('rb') as ours:  # keep it open so that its inode number is not reused
         next_segment()
         until('the oldest segment is recycled',
-              lambda: any(os.path.samestat(p.stat(), os.fstat(ours.fileno())) for p in wal.glob('[01].tmp')))
+              lambda: any(os.path.samestat(status, os.fstat(ours.fileno()))
+                          for status in read_existing(wal.glob('[01].tmp'), os.stat).values()))
     next_segment()
     s.ctl('put', 'k', 'in a segment that was used before')
     s.kill()

@@ -5,7 +5,7 @@ import shutil
 import pytest
 
 from backups import key_pair
-from cairn_test import until
+from cairn_test import read_existing, until
 from join import JoinCluster, JoinMember, Writers
 
 SECRET = 'the-password-of-everything'
@@ -64,7 +64,8 @@ def assert_backup_is_sound(c):
     backup(c, 'check', '--backup-key=backup.key')
     until('a backup status without findings', lambda: c.ctl('backup', 'status', ok=False)[2] == 0,
           details=lambda: c.ctl('backup', 'status', ok=False))
-    assert not any(SECRET.encode() in f.read_bytes() for f in (c.t.dir / 'repository').rglob('*') if f.is_file())
+    objects = read_existing((c.t.dir / 'repository').rglob('*'), lambda f: f.is_file() and SECRET.encode() in f.read_bytes())
+    assert objects and not any(objects.values()), objects
 
 
 @pytest.mark.parametrize('pin', [pytest.param(None, marks=pytest.mark.nightly), '3.5'])

@@ -4,7 +4,6 @@ reads, keep running, and still return all acknowledged data through `snapshot sa
 import http.client
 import json
 import os
-import pathlib
 import re
 import shutil
 import signal
@@ -12,7 +11,7 @@ import subprocess
 import urllib.error
 import urllib.request
 
-from cairn_test import HANG_S, until
+from cairn_test import HANG_S, open_files, until
 from cluster import Cluster
 from conditions import expect_cleared, expect_condition
 from process_faults import LOST
@@ -119,8 +118,7 @@ def test_snapshot_of_a_corrupt_last_copy_warns_against_a_restart(t):
     for _ in range(2):  # the first transfer finds the corruption; the second is rejected at once
         _, err, rc = s.ctl('snapshot', 'save', str(t.dir / 'saved.db'), ok=False)
         assert rc != 0 and 'Do not stop or restart' in err and '/proc/PID/fd' in err, err
-    descriptors = pathlib.Path(f'/proc/{s.process.pid}/fd').iterdir()
-    assert b'needle' in next(d for d in descriptors if 'member/snap/db' in os.path.realpath(d)).read_bytes()
+    assert b'needle' in next(fd for fd, target in open_files(s.process).items() if 'member/snap/db' in target).read_bytes()
 
 
 def test_removal_under_load(t):

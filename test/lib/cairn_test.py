@@ -4,6 +4,7 @@ test/conftest.py provides a Test as the pytest fixture `t`. Processes that a tes
 others are touched. Timeouts such as HANG_S only detect hangs; they never assert speed.
 """
 import base64
+import contextlib
 import json
 import os
 import pathlib
@@ -101,6 +102,20 @@ def memory_mib(process):
     return int(status.split('RssAnon:')[1].split()[0]) / 1024
 
 
+def read_existing(paths, read):
+    """Returns {path: read(path)}, without the paths that a running process has removed since they were listed."""
+    results = {}
+    for path in paths:
+        with contextlib.suppress(FileNotFoundError):
+            results[path] = read(path)
+    return results
+
+
+def open_files(process):
+    """Returns {/proc path of a file descriptor: its target} for a subprocess.Popen."""
+    return read_existing(pathlib.Path(f'/proc/{process.pid}/fd').iterdir(), os.readlink)
+
+
 class Server:
     """One server process, Cairn by default or a reference etcd. `args` and `env` may be changed before each start."""
 
@@ -166,9 +181,9 @@ class Server:
         except OSError:
             return 0, ''
 
-    def wait_ready(self):
+    def wait_ready(self, secs=HANG_S):
         """Waits until /health reports true."""
-        self.until(f'{self.name} is ready', lambda: self.is_running() and 'true' in self.probe('/health')[1])
+        self.until(f'{self.name} is ready', lambda: self.is_running() and 'true' in self.probe('/health')[1], secs)
         return self
 
     def wait_listening(self):
