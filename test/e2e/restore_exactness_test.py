@@ -3,6 +3,7 @@
 
 Uses real processes and a file repository. Every test checks the restored data, or that the restore left no files.
 """
+import json
 import shutil
 import signal
 import tarfile
@@ -109,6 +110,25 @@ def test_a_drill_makes_latest_ambiguous(t):
     s.stop()
     assert 'test restore' in restore_error(t, url) and 'test restore' in restore_error(t, url, '--to', first)
     assert keys(restored(t, url, '--timeline', '1')) == ['a', 'b']
+
+
+def test_a_member_that_joins_a_restored_one_uploads_first(t):
+    """Only the restored member has member/origin, and it cannot reach the repository."""
+    path, url = repository(t)
+    s = server(t, url).start()
+    kept = put(s, 'kept')
+    put(s, 'undone')
+    s.stop()
+    c = Cluster(t, size=2)
+    m1, m2 = c.members
+    utl(t, 'restore', url, '--to', kept, '--name=m1', '--data-dir', m1.data_dir, f'--initial-cluster=m1={m1.peer_url}')
+    m1.args, m2.args = [f'--backup-to={url}-unmounted/prod'], [f'--backup-to={url}']
+    m1.start().ctl('member', 'add', 'm2', '--peer-urls', m2.peer_url)
+    m2.initial = ('existing', c.initial_cluster())
+    m2.start().wait_for_log('starting backup on a new timeline')
+    origin = json.loads(next(path.glob('0002-*/origin')).read_text())
+    assert (origin.get('revision'), origin.get('fence')) == (kept, m2.json('get', 'kept')['header']['revision']), origin
+    assert 'cannot continue' not in m2.log()
 
 
 def test_users_after_a_snapshot_restore_with_the_same_token(t):

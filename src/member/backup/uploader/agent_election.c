@@ -296,6 +296,7 @@ static void on_response(void *arg, const struct net_response *a)
         compare_repository(e, p);
         if (!p->has_other_repo) {
             timeline_learn(e, &p->state);
+            backup_uploader_learn_origin(e->uploader, report.origin);
         }
         p->was_distrusted = report.needs_distrust && !p->has_other_repo &&
                             (p->was_distrusted || distrust_member(e->distrust, p->id));

@@ -133,8 +133,12 @@ bool backup_agent_peer_report(struct backup_agent *b, struct slice request, stru
         buf_append_cstr(out, ELECTION_NOT_CONFIGURED);
         return false;
     }
+    struct buf origin = BUF_INIT;
+    backup_origin_write(backup_uploader_origin(b->uploader), &origin);
     own_report(b, &r);
+    r.origin = buf_slice(&origin);
     backup_report_encode(&r, out);
+    buf_deinit(&origin);
     handle_requests(b, request.len > 0 ? request.data[0] : 0);
     return true;
 }

@@ -106,6 +106,7 @@ struct backup_report {
     struct backup_member_state state;
     struct backup_observation observed;
     bool needs_distrust;    /* the member held wrong data, and could not record that yet */
+    struct slice origin;    /* for peers: backup_uploader_origin as JSON; may be empty */
     struct slice name;      /* of the member */
     struct slice url;       /* of its repository */
     struct slice location;  /* the same with its parameters, for objstore_open; empty: unknown */

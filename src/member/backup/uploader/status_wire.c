@@ -114,6 +114,7 @@ void backup_report_encode(const struct backup_report *r, struct buf *out)
         .is_late = r->observed.is_late,
         .error = wire_pb_bytes(r->observed.error),
         .needs_distrust = r->needs_distrust,
+        .origin = wire_pb_bytes(r->origin),
     };
     for (enum backup_cause_id id = 0; id < BACKUP_CAUSE_COUNT; id++) {
         if (backup_report_has(r, id)) {
@@ -147,6 +148,7 @@ static int report_from_pb(const Cairnpb__BackupReport *m, struct backup_report *
         .observed = {(uint32_t)m->timeline, m->revision, m->time_s, m->lag_ms, m->is_confirmed,
                      m->is_late, wire_pb_slice(m->error)},
         .needs_distrust = m->needs_distrust,
+        .origin = wire_pb_slice(m->origin),
         .name = wire_pb_slice(m->name),
         .url = wire_pb_slice(m->url),
         .location = wire_pb_slice(m->location),

@@ -197,6 +197,11 @@ bool backup_uploader_replace_base(struct backup_uploader *s, const struct backup
  * the uploader and this member is not uploading. */
 void backup_uploader_learn_timeline(struct backup_uploader *s, uint64_t timeline_id,
                                     int64_t revision, uint64_t run_id, bool is_from_uploader);
+/* Returns the restore that created this cluster; borrowed. All zero: none is known. */
+const struct backup_origin *backup_uploader_origin(const struct backup_uploader *s);
+/* Adopts another member's origin (JSON) unless this member knows a parent timeline. Members that
+ * join a restored one lack member/origin, but may upload first. Invalid input is ignored. */
+void backup_uploader_learn_origin(struct backup_uploader *s, struct slice json);
 /* Sets stats.needs_distrust, which survives a restart. */
 void backup_uploader_set_needs_distrust(struct backup_uploader *s, bool is_needed);
 /* Chooses the timeline and proves its head again, as after a takeover. A base backup in progress is

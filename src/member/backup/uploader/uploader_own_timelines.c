@@ -144,3 +144,17 @@ void backup_uploader_learn_timeline(struct backup_uploader *s, uint64_t timeline
         }
     }
 }
+
+const struct backup_origin *backup_uploader_origin(const struct backup_uploader *s)
+{
+    return &s->options.origin;
+}
+
+void backup_uploader_learn_origin(struct backup_uploader *s, struct slice json)
+{
+    struct backup_origin origin;
+    if (s->options.origin.parent.number == 0 && backup_origin_parse(json, &origin) == 0 &&
+        origin.parent.number != 0) {
+        s->options.origin = origin;
+    }
+}
