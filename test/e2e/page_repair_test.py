@@ -152,15 +152,16 @@ def test_a_list_waits_for_the_repair(t):
     assert metric(http, DAMAGED) == 3
 
 
-def with_corrupt_branch(t, *args):
-    """Restarts the first member with a corrupt branch page, which no peer can supply."""
-    c, m, http = filled(t, '--index-file-mb', '1', *args)
+def with_corrupt_branch(t, *args, leaves=slice(0)):
+    """Restarts the first member with `args` and a corrupt branch page, which no peer can supply. `leaves` selects corrupt leaves."""
+    c, m, http = filled(t, '--index-file-mb', '1')
     c.assert_equal()
-    until('an index file', lambda: any(p.name != 'index-tmp' for p in (m.data_dir / 'member/cairn').glob('index-*')), HANG_S)
-    c.ctl('put', 'a', 'commit names it')
+    # A compaction waits for a current index file, so the next start reads only the last records.
+    c.ctl('compaction', '--physical', str(c.json('put', 'a', '1')['header']['revision']), members=[m])
     m.stop()
+    m.args += args
     path = m.data_dir / 'member/snap/db'
-    wipe(path, [oldest_leaves(path)[0].parent])
+    wipe(path, [oldest_leaves(path)[0].parent, *[r.page for r in bolt_file.runs(path.read_bytes()) if has_records(r)][leaves]])
     m.start()
     return c, m, http
 
@@ -178,6 +179,14 @@ def test_a_corrupt_leader_transfers_leadership_when_a_snapshot_is_needed(t):
     lagging.start()
     c.wait([lagging])
     assert 'the database of this leader is corrupt' in m.log()
+
+
+def test_other_repairs_do_not_delay_the_report_of_an_unrepairable_page(t):
+    """The throttled scrub needs a minute for the file, and keeps finding leaves that peers can repair."""
+    _, m, _ = with_corrupt_branch(t, '--background-io-mb', '1', leaves=slice(-150, 600, -100))  # startup reads the newest
+    m.until('the member reports that repair failed', lambda: 'restart this member' in m.log(), 2 * HANG_S)
+    assert 'rebuilt the freelist' not in m.log().partition('restart this member')[0]
+    m.wait_for_log('requested records from other members')
 
 
 def test_unrepairable_page_is_reported_and_fixed_by_a_restart(t):

@@ -101,9 +101,10 @@ struct scrub_job {
     uint64_t began_ms;
     uint64_t took_ms;
     int err;
-    uint64_t reported;    /* bolt_corruption.detected at the last report */
-    uint64_t progress_ms; /* last time that no page was unrepaired, or one was repaired */
-    bool is_repair_stuck; /* no progress for REPAIR_TIMEOUT_MS */
+    uint64_t reported;       /* bolt_corruption.detected at the last report */
+    uint64_t oldest_missing; /* as in struct bolt_corruption */
+    uint64_t progress_ms;    /* last time that oldest_missing changed or no page was missing */
+    bool is_repair_stuck;    /* no progress for REPAIR_TIMEOUT_MS */
     bool has_reported_freelist;
 };
 

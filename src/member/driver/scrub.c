@@ -60,9 +60,11 @@ static void report_corruption(struct driver *d)
 static void report_unrepaired(struct driver *d)
 {
     struct scrub_job *s = &d->scrub;
-    uint64_t unrepaired = backend_corruption(core_backend(d->core)).missing,
-             now = env_mono_ms(d->env);
-    if (d->stats.unrepaired_pages == 0 || unrepaired < d->stats.unrepaired_pages) {
+    const struct bolt_corruption found = backend_corruption(core_backend(d->core));
+    uint64_t unrepaired = found.missing, now = env_mono_ms(d->env);
+    /* Repairs of other pages must not hide one that cannot be repaired. */
+    if (d->stats.unrepaired_pages == 0 || found.oldest_missing != s->oldest_missing) {
+        s->oldest_missing = found.oldest_missing;
         s->progress_ms = now;
     }
     if (unrepaired == 0 && d->stats.unrepaired_pages > 0) {

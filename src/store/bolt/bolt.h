@@ -180,10 +180,11 @@ MUST_USE int bolt_db_check_file(struct bolt_db *db);
 
 /* Counts of corrupt or unreadable extents. */
 struct bolt_corruption {
-    uint64_t detected;   /* total since opening */
-    uint64_t repairable; /* contents are known; waiting to be rewritten by a relocation pass */
-    uint64_t missing;    /* contents are unknown; a peer may have them (bolt_page_repair) */
-    bool is_nearly_full; /* the table of corrupt extents is more than half full */
+    uint64_t detected;       /* total since opening */
+    uint64_t repairable;     /* contents are known; waiting to be rewritten by a relocation pass */
+    uint64_t missing;        /* contents are unknown; a peer may have them (bolt_page_repair) */
+    uint64_t oldest_missing; /* page ID of the missing extent that was detected first; 0: none */
+    bool is_nearly_full;     /* the table of corrupt extents is more than half full */
 };
 /* Returns true if the file still contains a corrupt extent. Such a file must not be copied. */
 static inline bool bolt_corruption_is_on_disk(struct bolt_corruption d)

@@ -35,6 +35,20 @@ static void remove_entry(struct corrupt_pages *d, struct corrupt_entry *entry)
     mem_free(entry);
 }
 
+static void unlock_after_change(struct corrupt_pages *d)
+{
+    uint64_t oldest = 0;
+    LIST_FOREACH (&d->items, n) {
+        const struct corrupt_entry *entry = LIST_ENTRY(n, struct corrupt_entry, node);
+        if (entry->contents == NULL && !entry->is_rewritten) {
+            oldest = entry->ref.id;
+            break;
+        }
+    }
+    atomic_store(&d->oldest_missing, oldest);
+    (void)pthread_mutex_unlock(&d->mutex);
+}
+
 void corrupt_pages_deinit(struct corrupt_pages *d)
 {
     LIST_FOREACH (&d->items, n) {
@@ -70,7 +84,7 @@ void corrupt_pages_add(struct corrupt_pages *d, struct page_ref ref, struct bolt
         adjust_counts(d, entry, 1);
         atomic_fetch_add(&d->detected, is_new);
     }
-    (void)pthread_mutex_unlock(&d->mutex);
+    unlock_after_change(d);
     frame_unref(contents);
 }
 
@@ -122,7 +136,7 @@ void corrupt_pages_forget(struct corrupt_pages *d, uint64_t id)
     if (entry != NULL && entry->contents == NULL) {
         remove_entry(d, entry);
     }
-    (void)pthread_mutex_unlock(&d->mutex);
+    unlock_after_change(d);
 }
 
 void corrupt_pages_on_commit(struct corrupt_pages *d, const struct freelist *f)
@@ -141,5 +155,5 @@ void corrupt_pages_on_commit(struct corrupt_pages *d, const struct freelist *f)
             remove_entry(d, entry);
         }
     }
-    (void)pthread_mutex_unlock(&d->mutex);
+    unlock_after_change(d);
 }

@@ -33,7 +33,8 @@ struct corrupt_pages {
     atomic_size_t len;
     atomic_size_t repairable;
     atomic_size_t missing;
-    atomic_size_t detected; /* total since opening */
+    atomic_size_t detected;          /* total since opening */
+    _Atomic uint64_t oldest_missing; /* page ID; 0: none */
 };
 
 /* Initializes an empty table. */

@@ -375,6 +375,7 @@ struct bolt_corruption bolt_db_corruption(const struct bolt_db *db)
     return (struct bolt_corruption){.detected = d->detected,
                                     .repairable = d->repairable,
                                     .missing = d->missing,
+                                    .oldest_missing = d->oldest_missing,
                                     .is_nearly_full = d->len > CORRUPT_PAGES_MAX / 2};
 }
 
