@@ -103,6 +103,17 @@ def test_mistakes(t):
 
 
 @pytest.mark.nightly
+def test_wait_outlasts_the_certificate(t):
+    r = started(t)
+    r.at('m3', 'systemctl stop cairn; echo CAIRN_PKI_CERT_VALIDITY=10s >> /etc/default/cairn')
+    output = r.restore('cairnctl restore snapshot.db --without=m3', ('m2',))
+    run = Background(r, 'm3', f'cairnctl rejoin --no-service {re.search(ID, output)[1]}')
+    run.expect('Waiting for the vote of m3.*\n  m3 .*connection refused')  # after at least 15 s
+    r.at('m3', 'systemctl start cairn')
+    assert 'with the voters m1, m2, m3.' in run.wait() and value(r) == 'old'
+
+
+@pytest.mark.nightly
 def test_regret_and_lost_coordinator(t):
     r = started(t)
     r.restore('cairnctl restore snapshot.db')

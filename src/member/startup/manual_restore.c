@@ -13,9 +13,10 @@
 
 enum {
     POLL_MS = 200,
-    QUIET_POLLS = 15, /* before a slow restart is reported */
-    LOCK_TRIES = 10,  /* the server holds the lock only briefly */
-    WAL_SEGMENTS = 3, /* two of the new member, and the next one of the old */
+    QUIET_POLLS = 15,   /* before a slow restart is reported */
+    RESTART_POLLS = 75, /* before an unreachable machine is reported; a restart takes fewer */
+    LOCK_TRIES = 10,    /* the server holds the lock only briefly */
+    WAL_SEGMENTS = 3,   /* two of the new member, and the next one of the old */
     REPOSITORY_TIMEOUT_MS = 15000,
 };
 
@@ -277,16 +278,23 @@ static void old_data_print(const struct manual_restore *m)
 }
 
 /* Appends the names of the machines that vote to `voters`, and fills st->reason if others must. */
-static void votes_count(struct manual_restore *m, size_t count, struct buf *voters)
+static void votes_count(struct manual_restore *m, size_t count, bool shows_failures,
+                        struct buf *voters)
 {
     struct startup *st = m->st;
     struct strv present = {0}, missing = {0};
+    struct buf failures = BUF_INIT;
     for (size_t i = 0; i < st->peer_count; i++) {
-        const struct startup_peer *p = &st->peers[i];
+        struct startup_peer *p = &st->peers[i];
         if (reports_voter(m, p, p->name)) {
             strv_add(&present, slice_cstr(p->name));
         } else if (i < count && !manual_is_excluded(m, p->name, p->urls.items[0])) {
             strv_add(&missing, slice_cstr(p->name));
+            if (shows_failures &&
+                (p->state == BARRIER_PEER_UNREACHABLE || p->state == BARRIER_PEER_FORBIDDEN)) {
+                buf_printf(&failures, "\n  %s (%s): %s.", p->name, p->urls.items[0],
+                           buf_cstr(&p->failure));
+            }
         }
     }
     strv_sort(&present);
@@ -294,8 +302,10 @@ static void votes_count(struct manual_restore *m, size_t count, struct buf *vote
     if (missing.count > 0) {
         buf_append_cstr(&st->reason, "Waiting for the vote of ");
         strv_join(&st->reason, &missing, ", ");
-        buf_append_cstr(&st->reason, ". `systemctl status cairn` there shows the progress.");
+        buf_printf(&st->reason, ". `systemctl status cairn` there shows the progress.%s",
+                   buf_cstr(&failures));
     }
+    buf_deinit(&failures);
     strv_deinit(&present);
     strv_deinit(&missing);
 }
@@ -303,13 +313,14 @@ static void votes_count(struct manual_restore *m, size_t count, struct buf *vote
 int manual_votes_await(struct manual_restore *m, size_t count)
 {
     struct buf voters = BUF_INIT;
+    uint64_t polls = 0;
     int err;
     restore_markers_unlock(&m->st->staging, &m->lock);
     m->wait_end_ms = 0;
     do {
         buf_clear(&voters);
         err = manual_poll(m);
-        votes_count(m, count, &voters);
+        votes_count(m, count, ++polls > RESTART_POLLS, &voters);
         err = err != 0 ? err : quorum_check(m, m->st->peers);
     } while (err == 0 && m->st->reason.len > 0 && (err = manual_wait(m)) == 0);
     if (err == 0) {

@@ -666,3 +666,16 @@ void server_tls_watch_stop(struct server_tls_watch *w, void (*on_stopped)(void *
         on_stopped(arg);
     }
 }
+
+static void on_joined(void *arg)
+{
+    (void)arg;
+}
+
+void server_tls_watch_join(struct server_tls_watch *w)
+{
+    server_tls_watch_stop(w, on_joined, NULL);
+    while (w->is_running) {
+        os_loop_run_for(w->env, 1);
+    }
+}

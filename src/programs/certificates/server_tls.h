@@ -100,5 +100,7 @@ void server_tls_watch_start(struct server_tls_watch *w, struct env *env, struct 
 void server_tls_watch_trigger(struct server_tls_watch *w);
 /* Stops reloading. Calls on_stopped(arg) when no job runs, possibly before returning. */
 void server_tls_watch_stop(struct server_tls_watch *w, void (*on_stopped)(void *arg), void *arg);
+/* Stops reloading, and runs the event loop until no job runs. `w` may be zeroed or stopped. */
+void server_tls_watch_join(struct server_tls_watch *w);
 
 #endif

@@ -63,6 +63,7 @@ struct restore {
     struct flags flags;
     struct config config;
     struct server_tls tls;
+    struct server_tls_watch tls_watch; /* a restore may outlast the certificate */
     struct cms_key *key;
     char *owned_dir; /* the data directory, or its nearest existing ancestor */
     bool uses_service;
@@ -187,6 +188,9 @@ static int tls_open(struct restore *r, struct buf *error)
     if (err == 0 && server_tls_open_peer(&r->tls, r->env, &r->config, error) != SERVER_TLS_OK) {
         err = ERR_INVALID;
     }
+    if (err == 0 && r->tls.pki != NULL) {
+        server_tls_watch_start(&r->tls_watch, r->env, &r->tls);
+    }
     config_infer_local_address(&r->config);
     return err != 0 || r->config.local_address[0] == '\0'
                ? err
@@ -273,6 +277,7 @@ static void restore_close(struct restore *r)
         r->options.snapshot->ops->close(r->options.snapshot);
     }
     if (r->env != NULL) {
+        server_tls_watch_join(&r->tls_watch);
         os_env_destroy(r->env);
     }
     cms_key_free(r->key);

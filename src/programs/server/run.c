@@ -164,20 +164,6 @@ static int start_renewal(struct server_run *r)
     return SERVER_RUN_CONTINUE;
 }
 
-static void on_renewal_stopped(void *arg)
-{
-    (void)arg;
-}
-
-/* Returns when no renewal runs. May be called repeatedly, and without start_renewal. */
-static void stop_renewal(struct server_run *r)
-{
-    server_tls_watch_stop(&r->renewal, on_renewal_stopped, NULL);
-    while (r->renewal.is_running) {
-        os_loop_run_for(r->env, 1);
-    }
-}
-
 static int probe_addresses(struct server_run *r)
 {
     buf_clear(&r->error);
@@ -327,7 +313,7 @@ static int open_member(void *run, struct buf *error)
     struct server_run *r = run;
     struct server_config *sc = &r->config.server;
     int err = r->startup.has_data ? 0 : server_first_start(r, error);
-    stop_renewal(r);
+    server_tls_watch_join(&r->renewal);
     sc->on_ready = r->on_serving;
     sc->tls = server_tls_is_used(&r->tls) ? &r->tls : NULL;
     return err != 0 ? err : create(r, error);
@@ -392,7 +378,7 @@ int server_run(struct server_run *r)
         error_facts_set(CAUSE_NONE, "");
         int rc = steps[i].run(r);
         if (rc != SERVER_RUN_CONTINUE) {
-            stop_renewal(r);
+            server_tls_watch_join(&r->renewal);
             standby_close(r->config.server.standby);
             return rc;
         }
