@@ -139,7 +139,7 @@ static void compact_on_message(struct grpc_call *call, struct slice msg)
     buf_deinit(&canonical);
 }
 
-/* ---- reads bypass the log, so etcd up to 3.6 sees the client's encoding ---- */
+/* ---- reads bypass the log, so etcd 3.6 sees the client's encoding ---- */
 
 static void open_empty_end(const struct service_call *sc, struct slice *range_end)
 {

@@ -15,7 +15,6 @@ static const struct compat_rules RULES[] = {
         .message_has_snapshot = true,
         .start_needs_snap_file = true,
         .accepts_v2_entries = true,
-        .empty_end_is_open = true,
         .accepts_unknown_sort_order = true,
         .keys_only_keeps_lease = true,
         .root_role_as_stored = true,

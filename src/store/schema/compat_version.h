@@ -65,7 +65,7 @@ struct compat_rules {
     bool start_needs_snap_file;  /* 3.5, 3.6: startup reads the `.snap` file's v2 JSON */
     bool accepts_v2_entries;     /* 3.5, 3.6; etcd 3.7 crashes on a v2 Request in the log */
     bool version_has_storage;    /* 3.6+: /version has the key "storage" */
-    /* 3.5, 3.6: a present but empty range_end is unbounded in reads */
+    /* 3.6: a present but empty range_end is unbounded in reads */
     bool empty_end_is_open;
     bool status_has_quota;           /* 3.6+: Status has dbSizeQuota and downgradeInfo */
     bool hash_kv_has_rev;            /* 3.6+: HashKV has hash_revision */

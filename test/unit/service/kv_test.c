@@ -81,11 +81,11 @@ static void range_delete_waits_for_a_read_index(void **state)
 
 static void expect_end(enum compat_version version, struct slice end)
 {
-    struct slice want = version == COMPAT_3_7 ? SLICE_LIT("") : slice_make("", 1);
+    struct slice want = version != COMPAT_3_6 ? SLICE_LIT("") : slice_make("", 1);
     assert_true(slice_equal(end, want));
 }
 
-/* Up to 3.6, a read with a present but empty range_end extends to the last key. */
+/* In 3.6, a read with a present but empty range_end extends to the last key. */
 static void empty_range_end_depends_on_the_version(void **state)
 {
     (void)state;
