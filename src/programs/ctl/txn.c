@@ -288,7 +288,8 @@ static const struct cli_cmd op_cmds[] = {
 
 static const struct cli_cmd op_root = {
     .use = "", .brief = "", .subs = op_cmds, .is_silenced = true};
-static const struct cli_app op_app = {.name = "", .root = &op_root};
+/* Cairn's own flags, such as --decode, would have no effect in a transaction. */
+static const struct cli_app op_app = {.name = "", .root = &op_root, .is_etcd = true};
 
 static bool no_value(void *arg, struct slice *out)
 {

@@ -129,6 +129,7 @@ static void rejects_invalid_requests(void **state)
          CLI_RC_BAD_ARGS},
         {"get a --order up", "bad sort order up", CLI_RC_BAD_FEATURE},
         {"get k -w json", "invalid txn request: get k -w json", CLI_RC_INVALID_INPUT},
+        {"get k --decode", "invalid txn request: get k --decode", CLI_RC_INVALID_INPUT},
         {"--prefix get k", "invalid txn request: --prefix get k", CLI_RC_INVALID_INPUT},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
