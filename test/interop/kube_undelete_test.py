@@ -131,6 +131,7 @@ def test_ten_deletions(t):
 
 def test_decode_and_roll_back(t):
     k = Kubernetes(t, deployments=2)
+    old_at = time.monotonic() + 60  # kube-apiserver removes an IPAddress without a Service only at this age
     before = k.uids()
     k.assert_stays(before)
     k.controllers.stop()
@@ -139,8 +140,9 @@ def test_decode_and_roll_back(t):
     k.start_controllers()
     k.kubectl('delete', 'namespace', 'prod')
     k.store.ctl('backup', 'wait')
-    _, err, rc = k.store.ctl('backup', 'rollback', f'--to={revision}', '--apply', ok=False)
-    assert rc == 0 or 'modified them concurrently' in err, err  # the leases of the control plane
+    time.sleep(max(0, old_at - time.monotonic()))
+    out, err, rc = k.store.ctl('backup', 'rollback', f'--to={revision}', '--apply', ok=False)
+    assert rc == 0 or 'modified them concurrently' in err, out + err  # the leases of the control plane, and IPAddresses
     k.assert_stays(before)
 
 

@@ -129,11 +129,12 @@ static unsigned stage_of(const struct undo_kube *k, struct undo_object *o, unsig
         return o->stage;
     }
     o->has_stage = true;
+    bool follows_service = is_resource(o, "endpointslices") ||
+                           is_resource(o, "services/endpoints") || is_resource(o, "ipaddresses");
     o->stage = o->is_new && is_resource(o, "namespaces") ? STAGE_NAMESPACES
-               : is_resource(o, "endpointslices") || is_resource(o, "services/endpoints")
-                   ? STAGE_ENDPOINTS
-               : o->is_owner ? STAGE_OWNERS
-                             : 0;
+               : follows_service                         ? STAGE_ENDPOINTS
+               : o->is_owner                             ? STAGE_OWNERS
+                                                         : 0;
     for (const struct name *n = o->owners; n != NULL; n = n->next) {
         struct undo_object *owner = find(&k->by_uid, n->text);
         unsigned after = owner != NULL && owner->is_written ? stage_of(k, owner, depth + 1) + 1 : 0;

@@ -7,7 +7,8 @@
  * 1. Objects that own nothing and have no owner in the plan, such as Secrets and volume claims.
  * 2. Owners, and then each level of dependents. The garbage collector deletes an object whose owner
  *    it has not seen.
- * 3. Endpoints and EndpointSlices. Their controllers would remove them while the pods are missing.
+ * 3. Endpoints, EndpointSlices and IPAddresses. Their controllers would remove them while the pods or
+ *    the Service are missing.
  * 4. Namespaces. Until a namespace exists, kube-apiserver rejects every create and update in it, so no
  *    controller can replace a dependent that is still to come.
  * 5. Objects that such a namespace owns.
