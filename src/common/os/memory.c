@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/resource.h>
 
+#include "base/asan.h"
 #include "os/cgroup.h"
 #include "os/internal.h"
 
@@ -56,5 +57,7 @@ void os_memory_trim(void)
 void os_memory_set_limit(uint64_t bytes)
 {
     const struct rlimit data = {bytes, bytes};
-    (void)setrlimit(RLIMIT_DATA, &data);
+    if (!HAS_ASAN) { /* its shadow memory exceeds any limit */
+        (void)setrlimit(RLIMIT_DATA, &data);
+    }
 }

@@ -108,10 +108,10 @@ bool keyview_state_at_slow(const struct keyview *v, int64_t at, struct keystate 
 /* Returns the key's state at revision `at`, or false if it did not exist then. */
 static inline bool keyview_state_at(const struct keyview *v, int64_t at, struct keystate *out)
 {
-    const struct keyrev *last = &v->revs[v->count - 1];
-    if (v->history != NULL || last->main > at) {
+    if (v->history != NULL || v->revs[v->count - 1].main > at) {
         return keyview_state_at_slow(v, at, out);
     }
+    const struct keyrev *last = &v->revs[v->count - 1];
     *out = (struct keystate){last->main, keyrev_sub(last), v->create_rev, v->version, last->len};
     return true;
 }

@@ -74,7 +74,7 @@ static void a_flapping_member_returns_ever_more_rarely(void **state)
         assert_int_equal(cf_start(&f, 0), 0);
         assert_true(cf_run_until(&f, first_leads, 500000));
         uint64_t now_ms = sim_now_ns(f.sim) / 1000000,
-                 hold_ms = returns == 0 ? 0 : 60000 << returns;
+                 hold_ms = returns == 0 ? 0 : UINT64_C(60000) << returns;
         assert_in_range(now_ms - last_ms, hold_ms, hold_ms + 30000);
         last_ms = now_ms;
     }
