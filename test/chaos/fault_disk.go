@@ -2,12 +2,16 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 func injectFrozenDisk(f *fault) error {
@@ -44,10 +48,11 @@ func (f *fault) holdOnRepository(apply, revert func() error) error {
 }
 
 // injectCorruptDatabase damages the database file of a running or a stopped member, which must repair it. The member
-// restarts in both cases. It then verifies the whole file, so no undetected corruption is left for later episodes.
+// restarts in both cases. The hashes after the episode read all keys, so no corrupt record is left for later episodes.
 func injectCorruptDatabase(f *fault) error {
 	m := f.targets[0]
 	m.allowExit(f.name) // it exits if no peer can send a database
+	m.hasCorruptPages.Store(true)
 	isRunning := f.rng.IntN(2) == 0
 	if !isRunning {
 		kill(m)
@@ -59,6 +64,19 @@ func injectCorruptDatabase(f *fault) error {
 	time.Sleep(f.hold)
 	kill(m)
 	return errors.Join(err, m.start())
+}
+
+// restartIfUnrepaired follows the member's advice for a page that no peer can supply, such as a branch page.
+func restartIfUnrepaired(ctx context.Context, m *member) error {
+	if !m.hasCorruptPages.Load() {
+		return nil
+	}
+	status, err := m.maintenance().Status(ctx, &pb.StatusRequest{})
+	if err != nil || !strings.Contains(strings.Join(status.Errors, " "), "could not be repaired") {
+		return err
+	}
+	kill(m)
+	return m.start()
 }
 
 // corruptPages flips bits in, zeroes, or misdirects a number of random pages.

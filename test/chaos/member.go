@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -36,6 +37,8 @@ type member struct {
 	process   *process // nil while the member is down
 	isStopped bool     // by the test
 	exitCause string   // the fault that allows the member to exit, if any
+
+	hasCorruptPages atomic.Bool // from corrupt-db until the member has hashed its database
 }
 
 type process struct {
@@ -179,6 +182,17 @@ func (m *member) loggedStarts() (starts []memberStart, err error) {
 		}
 	}
 	return starts, err
+}
+
+var crashLine = regexp.MustCompile(`cairn: fatal signal .*|ERROR: AddressSanitizer.*`)
+
+// loggedCrash also finds the crash of a child process, such as the backup verifier, which the member survives.
+func (m *member) loggedCrash() error {
+	text, err := os.ReadFile(m.log.Name())
+	if line := crashLine.Find(text); line != nil {
+		return fmt.Errorf("%s has a crash: %s", m.log.Name(), line)
+	}
+	return err
 }
 
 // annotateLog adds a line with the test's time to the member's log, whose own timestamps follow the clock jumps.

@@ -84,8 +84,8 @@ func (w *workload) checkStandby(prefix string) error {
 	if err != nil {
 		return err
 	}
-	return eventuallyWithin(scanTimeout, func(ctx context.Context) error {
-		if _, err := c.cairnctl(c.standby, scanTimeout, "standby", "verify"); err != nil {
+	return eventuallyWithin(hangTimeout, func(ctx context.Context) error {
+		if _, err := c.cairnctl(c.standby, hangTimeout, "standby", "verify"); err != nil {
 			return errors.Join(err, c.standby.start(), c.reseedIfForged(ctx))
 		}
 		if _, err := c.standby.admin.Get(ctx, barrierKey, clientv3.WithSerializable(), clientv3.WithRev(revision)); err != nil {

@@ -75,6 +75,11 @@ func runTest(cfg *config) int {
 			h.Restores = append(h.Restores, c.restoreCluster(h.FinalRevision)...)
 		}
 	}
+	for _, m := range c.machines() {
+		if err := m.loggedCrash(); err != nil {
+			h.Aborts = append(h.Aborts, err.Error())
+		}
+	}
 	if err := h.save(filepath.Join(cfg.out, "history.json.gz")); err != nil {
 		fatal(exitFail, err)
 	}
@@ -235,8 +240,9 @@ func (w *workload) recordHashes() error {
 			}
 			response, err := m.maintenance().HashKV(ctx, &pb.HashKVRequest{Revision: revision})
 			if err != nil {
-				return fmt.Errorf("HashKV of %s: %w", m.name, err)
+				return errors.Join(fmt.Errorf("HashKV of %s: %w", m.name, err), restartIfUnrepaired(ctx, m))
 			}
+			m.hasCorruptPages.Store(false)
 			if i > 0 && response.CompactRevision != compacted {
 				return fmt.Errorf("%s is compacted at %d, and m1 at %d", m.name, response.CompactRevision, compacted)
 			}
