@@ -10,8 +10,9 @@ import time
 
 import pytest
 
-from cairn_test import HANG_S, Skip, environment
+from cairn_test import HANG_S, environment
 from cluster import Cluster
+from grpc_client import Client
 from http_raw import post
 from watch_scenarios import (
     events,
@@ -166,13 +167,13 @@ def test_snapshot_install(t):
     c.ctl('put', 'k', '0', members=[leader])
     assert events(w, 1) == ['PUT k=0@2']
     slept.process.send_signal(signal.SIGSTOP)
-    for i in range(1, 80):
-        c.ctl('put', 'k', str(i), members=[leader])
+    client = Client(leader.client_port)
+    for i in range(1, 800):  # the leader sends at most 512 unacknowledged messages
+        client.put(b'k', str(i).encode())
     slept.process.send_signal(signal.SIGCONT)
-    want = [f'PUT k={i}@{i + 2} (was {i - 1}@{i + 1})' for i in range(1, 80)]
-    assert events(w, 79) == want
+    want = [f'PUT k={i}@{i + 2} (was {i - 1}@{i + 1})' for i in range(1, 800)]
+    assert events(w, 799) == want
     c.ctl('put', 'k', 'last')
-    assert events(w, 1) == ['PUT k=last@82 (was 79@81)']
+    assert events(w, 1) == ['PUT k=last@802 (was 799@801)']
     w.close()
-    if 'applied snapshot' not in slept.log():
-        raise Skip('the member caught up from its socket buffers, without a snapshot')
+    slept.wait_for_log('applied snapshot')
