@@ -154,6 +154,7 @@ def test_learner_that_only_etcd_accepts_is_added_by_a_restart(t):
     m3.peer_port, m2.peer_port, m1.peer_port = sorted((m.peer_port for m in voters), key=str)
     c.start()
     add_updated_learner(c, 'm4', etcd, voters)
+    put_many(m1, 20)  # etcd must apply the rejected promotion, because Cairn would accept it
     replace(t, m1)
     c.wait(voters)
     assert 'member_list_mismatch' in findings(c, voters)[0]

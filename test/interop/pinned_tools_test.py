@@ -223,7 +223,16 @@ class Comparison:
             learner.start(wait=False)
             until('the learner has published its name',
                   lambda s=server: all(m.get('name') for m in s.json('member', 'list')['members']))
+            await_applied(learner, server)
+            # etcd can apply entries before it acknowledges them, but not before it acknowledges earlier ones.
+            server.ctl('member', 'update', side.kept['own'], '--peer-urls', own)
+            await_applied(learner, server)
         self.find_learner()
+
+
+def await_applied(learner, leader):
+    series = 'etcd_server_proposals_applied_total'
+    until('the learner has caught up', lambda: learner.metric(series) >= leader.metric(series))
 
 
 def raise_alarm(server):

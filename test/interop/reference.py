@@ -33,8 +33,12 @@ def go_build(directory, out, package):
     if shutil.which('go') is None:
         raise Missing('Go is not installed')
     partial = out.with_name(f'{out.name}.{os.getpid()}')  # a parallel test must not run an incomplete program
-    r = subprocess.run(['go', 'build', '-buildvcs=false', '-o', str(partial), package], cwd=directory,
-                       capture_output=True, text=True, timeout=1500, env=environment(PROXY_ENV))
+    out.parent.mkdir(parents=True, exist_ok=True)
+    with open(out.with_name(f'.{out.name}.lock'), 'w') as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # a parallel test then finds the packages in Go's cache
+        # The compiler is faster with less garbage collection, and the linker without DWARF.
+        r = subprocess.run(['go', 'build', '-buildvcs=false', '-ldflags=-w', '-o', str(partial), package], cwd=directory,
+                           capture_output=True, text=True, timeout=1500, env=environment(PROXY_ENV, {'GOGC': '400'}))
     if r.returncode != 0:
         raise Missing(f'go build {package} in {directory.name}: {r.stderr.strip()[-300:]}')
     partial.replace(out)

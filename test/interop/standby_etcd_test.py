@@ -1,7 +1,7 @@
 """Tests --standby-of with real etcd as the source. `pytest -s` prints the faults and the hashes."""
 import pytest
 
-from api import KV
+from cairn_test import until
 from standby import ROOT_USER, Source, Standby, change_twice, check_state_follows, hash_of, run_faults, value_of
 
 
@@ -13,10 +13,10 @@ def follow(t, version, secs, keys):
     summary = run_faults(s, secs, seed=version)
 
     # One large revision, which a crash interrupts.
-    caller = source.caller()
-    caller.fill(b'/registry/pods/a-namespace-with-a-long-name/pod-', keys)
+    source.caller().fill(b'/registry/pods/a-namespace-with-a-long-name/pod-', keys)
     s.catch_up()
-    caller.call(KV + 'DeleteRange', key=b'/registry/pods/', range_end=b'/registry/pods0')
+    # On a busy machine, the delete outlasts etcd's request timeout.
+    until('the keys are deleted', lambda: source.ctl('del', '/registry/pods/', '--prefix', ok=False)[2] == 0)
     s.kill()
     revision = s.start().assert_equal()[0]
 

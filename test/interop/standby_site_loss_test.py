@@ -7,7 +7,7 @@ import threading
 import time
 import types
 
-from cairn_test import until
+from cairn_test import HANG_S, until
 from cluster import Cluster
 from control_plane import NS, ApiServer, Informers, config_map
 from grpc_client import Client
@@ -15,6 +15,7 @@ from kube_objects import OBJECTS, Writer, assert_caches_match_store
 from standby import Relay
 
 QUOTA = f'--quota-backend-bytes={8 << 30}'
+COPY_S = 10 * HANG_S  # for the download of the database
 
 
 def create_until_lost(api, is_lost, acknowledged):
@@ -32,7 +33,8 @@ def test_site_loss(t):
     for i in range(1000):
         caller.put(b'/ballast/%d' % i, b'x' * 1_000_000)
     urls = ','.join(m.url for m in site.members)
-    s = t.server(name='standby', args=[f'--standby-of={urls}', QUOTA]).start()
+    s = t.server(name='standby', args=[f'--standby-of={urls}', QUOTA]).start(wait=False)
+    s.wait_ready(COPY_S)
     address = Relay(t, site.members[0].client_port)
     api = ApiServer(t, [types.SimpleNamespace(url=f'http://127.0.0.1:{address.port}')])
     informers, writer = Informers(api), Writer(api, 0)

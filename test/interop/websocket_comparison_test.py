@@ -71,12 +71,12 @@ def tokens(t, s):
         yield name, (w.ws.getheaders().get('sec-websocket-protocol'), w.send(CREATE).json())
 
 
-@pytest.mark.parametrize('version', ['3.5', '3.6', pytest.param('3.7', marks=pytest.mark.ci)])
+@pytest.mark.parametrize('version', ['3.5', '3.6.0', '3.6', pytest.param('3.7', marks=pytest.mark.ci)])
 def test_websocket(t, version):
     pair = start_pair(t, version)
     count = Tally(f'WebSocket, {version}')
-    # etcd 3.5 and 3.7 never respond to a unary call, because they wait for the end of its body.
-    for scenario in [watch, keepalive, errors] + [unary] * (version == '3.6') + [tokens]:
+    # The other releases never respond to a unary call, because they wait for the end of its body.
+    for scenario in [unary] if version == '3.6.0' else [watch, keepalive, errors, tokens]:
         ours, theirs = [list(scenario(t, s)) for s in pair]
         for (name, a), (_, b) in zip(ours, theirs, strict=True):
             print(f'{name}: {"equal" if a == b else "DIFFERENT"}: {json.dumps(a, default=repr)[:240]}')

@@ -148,8 +148,19 @@ class Standby(Server):
         theirs, = self.source.hashes([self.source.members[0]])
         until('the standby has compacted', lambda: hash_of(self)[1] == theirs[1])
         assert hash_of(self) == theirs and self.revision() == revision
-        assert self.json('standby', 'verify')['verified_revision'] == revision
+        assert until('the lease lookups finish in time', self.try_verify)['verified_revision'] == revision
         return revision, *theirs
+
+    def try_verify(self):
+        """Returns the status after `standby verify`, or None if a lease lookup timed out.
+
+        Restarted followers open many TLS connections for the lookups, which takes seconds on a busy machine.
+        """
+        out, err, rc = self.ctl('standby', 'verify', '-w', 'json', ok=False)
+        if rc != 0 and out and 'deadline exceeded' in json.loads(out)['leases_problem']:
+            return None
+        assert rc == 0, out + err
+        return json.loads(out)
 
     def restore(self, name, *target, utl='cairnutl'):
         """Restores the backup into a new data directory, and returns a Server for it that is not yet started."""

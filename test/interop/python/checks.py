@@ -268,7 +268,6 @@ def lock_service():
     def locked(name, id, timeout=HANG_S):
         return call(lock, 'Lock', field(1, name) + field(2, id), timeout)
     check('Lock', lambda: decode_response(locked(b'n', 61)))
-    check('Lock again', lambda: decode_response(locked(b'n', 61)))
     check('Lock with an unknown lease', locked, b'n', 999)
     check('Lock, empty name', lambda: decode_response(locked(b'', 61)))
     waiting = channel.unary_unary(f'/{lock}/Lock').future(field(1, b'n') + field(2, 62), timeout=HANG_S)
@@ -338,6 +337,8 @@ def main():
     contend = locks()
     others()
     check('5 threads lock', contend)
+    # Last, because only Cairn writes the key again (docs/reference/differences.md).
+    check('Lock again', lambda: decode_response(call('v3lockpb.Lock', 'Lock', field(1, b'n') + field(2, 63)))[1:])
     client.close()
 
 

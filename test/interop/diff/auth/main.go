@@ -7,10 +7,12 @@
 package main
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
 	"math/rand"
 	"os"
+	"slices"
 	"sort"
 
 	"go.etcd.io/etcd/api/v3/authpb"
@@ -18,10 +20,11 @@ import (
 )
 
 const (
-	codeUnauthenticated = 16
-	historyMax          = 12
-	oldTokensMax        = 20
-	offRequests         = 30
+	codeFailedPrecondition = 9
+	codeUnauthenticated    = 16
+	historyMax             = 12
+	oldTokensMax           = 20
+	offRequests            = 30
 )
 
 type tokens [sides]string
@@ -99,6 +102,10 @@ func (run *runner) login(name, password string) (tokens, bool) {
 
 func (run *runner) do(sender caller, r request) reply {
 	theirs, mine := run.servers.call(r, sender.tokens)
+	if grant, is := r.body.(*pb.AuthRoleGrantPermissionRequest); is && theirs.ok() && mine.code == codeFailedPrecondition &&
+		run.undoIneffectiveGrant(sender, grant) {
+		return theirs
+	}
 	run.compare(sender, r, theirs, mine)
 	if theirs.code == codeUnauthenticated {
 		run.forget(sender.name)
@@ -107,6 +114,26 @@ func (run *runner) do(sender caller, r request) reply {
 		run.gen.rev = max(run.gen.rev, h.GetHeader().Revision)
 	}
 	return theirs
+}
+
+// undoIneffectiveGrant makes the servers equal again after a grant that only etcd accepted. It reports whether Cairn was
+// right to refuse, because etcd's role has kept more than the grant allows (docs/reference/differences.md).
+func (run *runner) undoIneffectiveGrant(sender caller, grant *pb.AuthRoleGrantPermissionRequest) bool {
+	p := grant.Perm
+	widest := &authpb.Permission{PermType: authpb.Permission_READWRITE, Key: p.Key, RangeEnd: p.RangeEnd}
+	one(run.servers[ours], call("Auth", "RoleGrantPermission", &pb.AuthRoleGrantPermissionRequest{Name: grant.Name, Perm: widest},
+		&pb.AuthRoleGrantPermissionResponse{}), sender.tokens[ours]) // for equal auth revisions
+	run.forget("root")
+	root := run.user("root")
+	role := one(run.servers[ref], call("Auth", "RoleGet", &pb.AuthRoleGetRequest{Role: grant.Name}, &pb.AuthRoleGetResponse{}),
+		root.tokens[ref])
+	run.do(root, call("Auth", "RoleRevokePermission", &pb.AuthRoleRevokePermissionRequest{Role: grant.Name, Key: p.Key, RangeEnd: p.RangeEnd},
+		&pb.AuthRoleRevokePermissionResponse{}))
+	isKept := func(q *authpb.Permission) bool {
+		return bytes.Equal(q.Key, p.Key) && bytes.Equal(q.RangeEnd, p.RangeEnd) && q.PermType != p.PermType
+	}
+	// RoleGet hides the stored permissions of the role root.
+	return p.PermType != widest.PermType && (grant.Name == "root" || slices.ContainsFunc(role.body.(*pb.AuthRoleGetResponse).Perm, isKept))
 }
 
 func (run *runner) forget(name string) {

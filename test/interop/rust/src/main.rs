@@ -264,7 +264,6 @@ async fn locks(c: &mut Client) {
     let lease = |id| Some(LockOptions::new().with_lease(id));
     let locked = |r: LockResponse| format!("{} rev={}", text(r.key()), rev(r.header()));
     report("lock", c.lock("n", lease(61)).await.map(locked));
-    report("lock again", c.lock("n", lease(61)).await.map(locked));
     report("lock without its lease", c.lock("n", lease(99)).await.map(locked));
     let mut waiting = Vec::new();
     for id in [62, 63] {
@@ -372,4 +371,6 @@ async fn main() {
     elections(&mut c).await;
     others(&mut c).await;
     concurrent(&mut c).await;
+    // Last, because only Cairn writes the key again (docs/reference/differences.md).
+    report("lock again", c.lock("n", Some(LockOptions::new().with_lease(63))).await.map(|r| text(r.key())));
 }

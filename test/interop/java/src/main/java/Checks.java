@@ -260,7 +260,6 @@ public class Checks {
         long two = wait(client.getLeaseClient().grant(1000)).getID();
         ByteSequence[] key = new ByteSequence[1];
         check("lock", () -> masked(key[0] = wait(lock.lock(b("n"), one)).getKey()));
-        check("lock again", () -> wait(lock.lock(b("n"), one)).getHeader().getRevision());
         check("lock without its lease", () -> masked(wait(lock.lock(b("n"), 99)).getKey()));
         CompletableFuture<io.etcd.jetcd.lock.LockResponse> second = lock.lock(b("n"), two);
         until("n/", 2);
@@ -332,6 +331,13 @@ public class Checks {
         });
     }
 
+    // Last, because only Cairn writes the key again (docs/reference/differences.md).
+    static void repeatedLock() throws Exception {
+        long lease = wait(client.getLeaseClient().grant(1000)).getID();
+        ByteSequence key = wait(client.getLockClient().lock(b("again"), lease)).getKey();
+        check("lock again", () -> wait(client.getLockClient().lock(b("again"), lease)).getKey().equals(key));
+    }
+
     public static void main(String[] args) throws Exception {
         String endpoint = "http://" + args[0];
         client = Client.builder().endpoints(endpoint).build();
@@ -345,6 +351,7 @@ public class Checks {
         elections();
         others(endpoint);
         concurrent();
+        repeatedLock();
         client.close();
         System.exit(0);
     }
