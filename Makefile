@@ -94,11 +94,11 @@ deps:
 
 ## clean          remove the build directories
 clean:
-	@rm -rf build build-whole build-static* build-asan build-asan-server build-tsan build-cov build-fuzz* build-mutants
+	@rm -rf build build-whole build-static* build-asan build-tsan build-cov build-fuzz* build-mutants
 
 ### Test
 
-## test-all       run what CI runs (.ci/run): test, then the slower suites (needs Go and root; 35 to 45 minutes on two cores)
+## test-all       run what CI runs (.ci/run): test, then the slower suites (needs Go and root; 35 to 55 minutes on two cores)
 test-all:
 	@.ci/run
 
@@ -211,7 +211,7 @@ pki-soak: programs
 
 ## asan           run the unit tests, the crash tests, some simulator seeds and unusual clients under the address and undefined behavior sanitizers
 asan: all
-	@tools/deps.sh test
+	@tools/deps.sh test fuzz
 	@tools/run_tests.py --build $(BUILD) --only asan,asan-server
 
 ## tsan           run the unit tests and a server load test under the thread sanitizer
@@ -374,18 +374,15 @@ reference-programs:
 build-asan/build.ninja: | deps
 	@$(SETUP) build-asan -Db_sanitize=address,undefined -Db_lundef=false
 
-# Only the server, and without optimization, which shortens the build.
-build-asan-server/build.ninja: | deps
-	@$(SETUP) build-asan-server -Db_sanitize=address,undefined -Db_lundef=false -Dtests=false -Doptimization=0
-
 build-tsan/build.ninja: | deps
 	@$(SETUP) build-tsan -Doptimization=1 -Db_sanitize=thread -Db_lundef=false
 
 asan-programs: build-asan/build.ninja
 	@ninja -C build-asan -j $(JOBS)
 
-asan-server-programs: build-asan-server/build.ninja
-	@ninja -C build-asan-server -j $(JOBS) bin/cairn test/use_after_free
+# The fuzz targets already compile most of the server with ASan and UBSan.
+asan-server-programs: fuzz-programs
+	@ninja -C build-fuzz-O0 -j $(JOBS) bin/cairn test/use_after_free
 
 tsan-programs: build-tsan/build.ninja
 	@ninja -C build-tsan -j $(JOBS) bin/cairn bin/cairnctl

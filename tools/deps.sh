@@ -90,8 +90,9 @@ alternatives() {
 # shellcheck disable=SC2046,SC2086 # lists of packages are split into words
 apt_install() {
     missing=""
+    installed=$(dpkg-query -W -f='${db:Status-Status} ${Package} ${Package}:${Architecture}\n' | grep '^installed ' | tr ' ' '\n')
     for p in $wanted; do
-        dpkg-query -W -f='${db:Status-Status}\n' $(alternatives "$p") 2>/dev/null | grep -qx installed || missing="$missing $p"
+        echo "$installed" | grep -qxF "$(echo "$p" | tr '|' '\n')" || missing="$missing $p"
     done
     [ -n "$missing" ] || return 0
     echo "installing:$missing" >&2

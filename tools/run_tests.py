@@ -16,6 +16,7 @@ import contextlib
 import dataclasses
 import functools
 import os
+import resource
 import shutil
 import signal
 import subprocess
@@ -36,13 +37,14 @@ SETS = {
 BASIC = [f'test/e2e/{name}_test.py' for name in ('kubernetes_runbook', 'single_member', 'watch', 'lease', 'flags')]
 DEBIAN_TESTING = 'test/package/debian_testing_test.py'
 # These files take longest, mostly waiting. They start first, so that the others run in the meantime.
-SLOWEST = [*(f'test/interop/{name}_test.py' for name in ('side_by_side', 'cluster_side_by_side', 'mixed', 'diff_watch', 'standby_etcd')),
+SLOWEST = [*(f'test/interop/{name}_test.py' for name in ('side_by_side', 'cluster_side_by_side', 'mixed', 'diff_fuzz', 'diff_watch',
+                                                         'standby_etcd')),
            *(f'test/e2e/{name}_test.py' for name in ('recovery_docs', 'restore_guard', 'bootstrap', 'page_repair', 'self_replace', 'operations',
                                                      'backup_observed', 'standby', 'systemd', 'single_member'))]
-# The WAITING suites leave CPU time unused. The COMPUTING suites run beside them at a low priority, with longer timeouts.
-WAITING = ['e2e-basic', 'e2e', 'etcd']
-COMPUTING = ['unit', 'seeds', 'sim', 'commit-seeds', 'crash', 'check']
-SLOWDOWN = 10
+# The first suites of each pair leave CPU time unused. The second run beside them at a low priority.
+OVERLAPS = [(['e2e-basic', 'e2e', 'etcd'], ['unit', 'seeds', 'sim', 'commit-seeds', 'crash', 'check']),
+            (['asan-server'], ['tsan'])]
+SLOWDOWN = 10  # multiplies timeouts beside the end-to-end tests
 # Timeouts detect hangs. They are generous, because no test measures speed.
 HANG_S = 900
 NIGHTLY_HANG_S = 6 * 3600
@@ -56,6 +58,12 @@ IGNORED_VARIABLES = ('PYTEST_ADDOPTS', 'REWRITE')
 
 def job_environment():
     return {name: value for name, value in os.environ.items() if name not in IGNORED_VARIABLES} | {'PYTHONUNBUFFERED': '1'}
+
+
+def children_cpu_s():
+    """Returns the CPU time of the jobs that have ended, including the descendants that they waited for."""
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
 
 
 @dataclasses.dataclass
@@ -136,10 +144,12 @@ class Runner:
                     running.append(Process(job, self.path(job.name, '.log')))
                 time.sleep(0.05)
                 for p in list(running):
+                    cpu_s = children_cpu_s()
                     if (result := p.result()) is not None:
                         running.remove(p)
                         total.add(result)
-                        print(f'  {"FAILED" if result.failed else "ok"} {p.job.name} ({p.seconds():.0f} s)', flush=True)
+                        print(f'  {"FAILED" if result.failed else "ok"} {p.job.name} '
+                              f'({p.seconds():.0f} s, {children_cpu_s() - cpu_s:.0f} s of CPU)', flush=True)
                 if time.monotonic() > progress_at:
                     progress_at += PROGRESS_S
                     for p in running:
@@ -172,12 +182,11 @@ class Runner:
         self.background = Process(Job(', '.join(names), command, None), self.directory / 'background.log')
 
     def finish_background(self):
-        """Waits for the suites in the background, if any, and prints their output."""
-        if self.background is not None:
-            print(f'== waiting for {self.background.job.name}', flush=True)
-            self.background.process.wait()
-            print(self.background.output().rstrip().rpartition('\n')[0], flush=True)  # without the total
-            self.background = None
+        """Waits for the suites in the background, and prints their output."""
+        print(f'== waiting for {self.background.job.name}', flush=True)
+        self.background.process.wait()
+        print(self.background.output().rstrip().rpartition('\n')[0], flush=True)  # without the total
+        self.background = None
 
     def meson(self, *suites, build=None, slowdown=1, env=None):
         build = build or self.build
@@ -253,7 +262,7 @@ def tsan(r):
 
 def asan_server(r):
     r.prepare('asan-server-programs')
-    return r.pytest(['test/asan'], build='build-asan-server')
+    return r.pytest(['test/asan'], build='build-fuzz-O0')
 
 
 def fuzz(r):
@@ -333,14 +342,16 @@ def run_suites(runner, names):
         (runner.directory / f'{name}.json').unlink(missing_ok=True)
     names = [name for name in names if name not in omitted]
     try:
-        if set(names) & set(WAITING) and (computing := [name for name in names if name in COMPUTING]):
-            runner.start_background(computing)
-            names = [name for name in names if name not in COMPUTING]
-        for name in names:
-            if name not in WAITING:
+        for pair in OVERLAPS:
+            foreground, background = ([name for name in names if name in group] for group in pair)
+            if foreground and background:
+                runner.start_background(background)
+                for name in foreground:
+                    runner.run_suite(name, SUITES[name][1])
                 runner.finish_background()
+                names = [name for name in names if name not in foreground + background]
+        for name in names:
             runner.run_suite(name, SUITES[name][1])
-        runner.finish_background()
     finally:
         if runner.background is not None:
             runner.background.stop()

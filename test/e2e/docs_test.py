@@ -6,9 +6,11 @@ import socket
 import subprocess
 import sys
 
+import pytest
+
 import docs_reference
 from browser import Browser
-from cairn_test import HANG_S, PROXY_ENV, ROOT, Skip, free_port, until
+from cairn_test import HANG_S, PROXY_ENV, ROOT, Skip, Test, free_port, until
 from http_raw import request
 
 NOT_FOUND = '404 page not found\n'
@@ -38,19 +40,21 @@ def string_literals():
             for path in files for match in token.finditer(path.read_text()) if match[1]]
 
 
-def build_site(t, *args):
-    """Returns the site's directory, and the log and exit status of the build. The first call installs MkDocs."""
-    site = t.dir / 'site'
-    _, log, rc = t.run([str(ROOT / 'tools/docs.sh'), str(t.build), 'build', '--site-dir', str(site), *args], ok=False, env=PROXY_ENV)
-    if rc == 77:
-        raise Skip(log.strip().splitlines()[-1])
-    return site, log, rc
+@pytest.fixture(scope='module')
+def site(build):
+    """The directory of the built site. The build fails on a broken link or anchor, and on a page that is missing from the navigation."""
+    t = Test(build, 'site')
+    try:
+        _, log, rc = t.run([str(ROOT / 'tools/docs.sh'), str(build), 'build', '--site-dir', str(t.dir / 'site')], ok=False, env=PROXY_ENV)
+        if rc == 77:
+            raise Skip(log.strip().splitlines()[-1])
+        assert rc == 0, f'`make docs` fails:\n{log}'
+        yield t.dir / 'site'
+    finally:
+        t.close(keep=False)
 
 
-def test_site_builds_and_needs_no_network(t):
-    """The strict build fails on a broken link or anchor, and on a page that is missing from the navigation."""
-    site, log, rc = build_site(t)
-    assert rc == 0, f'`make docs` fails:\n{log}'
+def test_site_builds_and_needs_no_network(site):
     pages = {path: path.read_text() for path in site.rglob('*.html')}
     for path, html in pages.items():
         remote = re.findall(r'<(?:script|link|img|iframe)\b[^>]*(?:src|href)="(?:https?:)?//[^"]*|class="mermaid"', html)
@@ -59,11 +63,9 @@ def test_site_builds_and_needs_no_network(t):
     assert any('Run on machine m1' in html for html in pages.values())
 
 
-def test_search_finds_flags_and_situations(t):
+def test_search_finds_flags_and_situations(t, site):
     """Without docs/site.js, a query that starts with dashes finds nothing."""
     b = Browser(t)
-    site, log, rc = build_site(t, '--no-strict')
-    assert rc == 0, log
     port = free_port()
     t.processes.append(subprocess.Popen([sys.executable, '-m', 'http.server', str(port), '-b', '127.0.0.1', '-d', site],
                                         stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))

@@ -9,6 +9,7 @@ import collections
 import contextlib
 import json
 import random
+import re
 import signal
 import socket
 
@@ -29,6 +30,8 @@ WATCH = Method('/etcdserverpb.Watch/Watch', '/v3/watch', True)
 KEEP_ALIVE = Method('/etcdserverpb.Lease/LeaseKeepAlive', '/v3/lease/keepalive', True)
 HEADER_TABLE_SIZE, INITIAL_WINDOW_SIZE = 1, 4  # HTTP/2 settings
 SOCKET_LAG_BYTES = 4_000_000  # in Base64, more than the 4 MiB that Linux buffers for a socket
+# Older versions of clang also report NULL + 0, which is harmless.
+SANITIZER_REPORT = re.compile('Sanitizer|runtime error: (?!applying zero offset to null pointer)')
 
 
 def value_of(seed, size):
@@ -267,7 +270,7 @@ class Deployment:
         for name, program in reversed(self.programs.items()):
             program.process.terminate()
             status, log = program.process.wait(HANG_S), program.log()
-            if status != -signal.SIGTERM or 'Sanitizer' in log or 'runtime error:' in log:
+            if status != -signal.SIGTERM or SANITIZER_REPORT.search(log):
                 failures.append(f'{name} exited with status {status}:\n{log[-12000:]}')
         assert not failures, '\n'.join(failures)
 
