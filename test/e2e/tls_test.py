@@ -1,6 +1,7 @@
 """Tests client and peer TLS with Debian's etcdctl 3.4 and cairnctl: client certificates, certificate rotation under
 load and by SIGHUP, connections that must be rejected, and --auto-tls.
 """
+import http.server
 import json
 import pathlib
 import shutil
@@ -502,6 +503,33 @@ def test_a_rejected_peer_certificate_is_explained_to_the_dialer(t):
     dialer.wait_line(inactive, 'may have rejected the peer certificate')
     listener.wait_line('rejected connection on peer endpoint', count=10)
     assert 'input ends too early' not in dialer.log(), dialer.log()[-3000:]
+
+
+def test_the_prober_explains_a_closed_connection(t):
+    """The prober logs only while the peer is active, so this peer accepts Raft messages."""
+    class Peer(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            if self.path != '/raft/probing':
+                self.send_error(404)
+
+        def do_POST(self):
+            self.rfile.read(int(self.headers['Content-Length']))
+            self.send_response(204)
+            self.end_headers()
+
+    c = certs_of(t)
+    peers = [free_port() for _ in range(3)]
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(c.path('server.crt'), c.path('server.key'))
+    shutil.copy(c.path('ca.crt'), t.dir / 'peer-ca.crt')
+    with http.server.ThreadingHTTPServer(('127.0.0.1', peers[0]), Peer) as peer:
+        peer.socket = tls.wrap_socket(peer.socket, server_side=True, do_handshake_on_connect=False)
+        threading.Thread(target=peer.serve_forever, daemon=True).start()
+        try:
+            line = Member(t, c, 1, peers, []).start(wait=False).wait_line('prober detected unhealthy status')[0]
+        finally:
+            peer.shutdown()
+    assert 'input ends too early' not in line['error'], line  # a busy machine may report a timeout
 
 
 def test_untrusted_peers_are_rejected(t):

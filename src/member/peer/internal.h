@@ -238,8 +238,8 @@ void peer_activate(struct peer *p);
 void peer_deactivate(struct peer *p, const char *action, int err);
 /* Like peer_deactivate, but a nonempty `reason` replaces the text of `err`. */
 void peer_deactivate_with_reason(struct peer *p, const char *action, int err, const char *reason);
-/* Explains why `client` failed with `err` before a response arrived, or returns "" if there is
- * nothing to add. The text is valid while `client` is. */
+/* Explains why `client` failed with `err` before a response arrived. The text is valid while
+ * `client` is. */
 const char *peer_no_response_reason(const struct peer *p, const struct net_http_client *client,
                                     int err);
 /* Returns true if the response is a rejection by a member of another cluster. */

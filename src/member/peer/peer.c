@@ -139,7 +139,7 @@ const char *peer_no_response_reason(const struct peer *p, const struct net_http_
         return "closed without a response; it may have rejected the peer certificate (search its "
                "log for 'rejected connection')";
     }
-    return tls_error;
+    return tls_error[0] != 0 ? tls_error : err_text(err);
 }
 
 bool peer_is_cluster_mismatch(const struct peer *p, const struct h1_head *head)

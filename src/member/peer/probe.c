@@ -18,14 +18,16 @@ static void probe_failed(struct peer_probe *b, int err)
 {
     b->sent_ns = 0;
     b->is_ok = false;
-    net_http_client_destroy(b->client);
-    b->client = NULL;
     if (!b->was_failure_logged && b->peer->active_since_ms != 0) {
         b->was_failure_logged = true;
+        const char *reason =
+            b->client != NULL ? peer_no_response_reason(b->peer, b->client, err) : err_text(err);
         log_warn("prober detected unhealthy status", ROUND_TRIPPER,
                  LOG_STR("remote-peer-id", b->peer->hex), LOG_NS("rtt", (int64_t)b->rtt_ns),
-                 LOG_ERR(err));
+                 LOG_STR("error", reason));
     }
+    net_http_client_destroy(b->client);
+    b->client = NULL;
 }
 
 /* ---- responses ---- */

@@ -57,7 +57,9 @@ static void out_free(struct snap_out *out)
 static const char *failure_text(struct snap_out *out, int err)
 {
     if (out->status == 0) {
-        return out->is_canceled ? "a new term has started" : err_text(err);
+        return out->is_canceled     ? "a new term has started"
+               : out->read_err != 0 ? err_text(err)
+                                    : peer_no_response_reason(out->peer, out->client, err);
     }
     out->reason[strcspn(out->reason, "\r\n")] = 0;
     return out->reason[0] != 0 ? out->reason : "the peer rejected the snapshot";
@@ -70,10 +72,6 @@ static void finish(struct snap_out *out, int err)
     if (out->client == NULL) {
         return;
     }
-    net_http_client_destroy(out->client);
-    out->client = NULL;
-    out->peer->snapshot_since_ms = 0;
-    out->peer = NULL;
     struct buf size = BUF_INIT;
     gocompat_size(&size, out->at);
     if (err == 0) {
@@ -98,6 +96,10 @@ static void finish(struct snap_out *out, int err)
         peer_report_add(t, p->id, PEER_REPORT_SNAPSHOT_FAILED);
     }
     buf_deinit(&size);
+    net_http_client_destroy(out->client);
+    out->client = NULL;
+    out->peer->snapshot_since_ms = 0;
+    out->peer = NULL;
     if (!out->is_reading) {
         out_free(out);
     }
