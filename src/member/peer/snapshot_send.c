@@ -54,12 +54,18 @@ static void out_free(struct snap_out *out)
     mem_free(out);
 }
 
+/* A running job owns read_err. */
+static bool has_read_failed(const struct snap_out *out)
+{
+    return !out->is_reading && out->read_err != 0;
+}
+
 static const char *failure_text(struct snap_out *out, int err)
 {
     if (out->status == 0) {
-        return out->is_canceled     ? "a new term has started"
-               : out->read_err != 0 ? err_text(err)
-                                    : peer_no_response_reason(out->peer, out->client, err);
+        return out->is_canceled       ? "a new term has started"
+               : has_read_failed(out) ? err_text(err)
+                                      : peer_no_response_reason(out->peer, out->client, err);
     }
     out->reason[strcspn(out->reason, "\r\n")] = 0;
     return out->reason[0] != 0 ? out->reason : "the peer rejected the snapshot";
@@ -88,7 +94,7 @@ static void finish(struct snap_out *out, int err)
                  LOG_STR("error", failure_text(out, err)));
         p->stats.snapshots_failed++;
         /* A 500 shows that the URL works. */
-        if (out->status != 500 && out->read_err == 0 && !out->is_canceled) {
+        if (out->status != 500 && !has_read_failed(out) && !out->is_canceled) {
             peer_url_failed(p, out->url);
             peer_deactivate_with_reason(p, "post", err, failure_text(out, err));
         }
