@@ -79,4 +79,5 @@ def test_go_client_avoids_a_machine_that_waits_to_join(t):
     until('a leader', lambda: c.ctl('put', 'a', '0', members=c.members[1:], ok=False)[2] == 0)
     for i in range(30):
         c.ctl('put', 'a', str(i), ctl=etcdctl)
+        c.ctl('put', 'a', str(i))
     assert 'waiting to join' in waiting.ctl('put', 'a', '1', '--command-timeout=2s', ok=False)[1]

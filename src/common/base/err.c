@@ -62,7 +62,9 @@ enum grpc_code err_grpc_code(int err)
 int err_rpc_from_text(const char *text, unsigned long len)
 {
     for (size_t i = 1; i < ARRAY_LEN(rpc_rows); i++) {
-        if (strlen(rpc_rows[i].text) == len && memcmp(rpc_rows[i].text, text, len) == 0) {
+        const char *row = rpc_rows[i].text;
+        size_t n = strlen(row);
+        if ((n == len || (n < len && row[n - 1] == ':')) && memcmp(row, text, n) == 0) {
             return -(ERR_RPC_FIRST_POS + (int)i);
         }
     }

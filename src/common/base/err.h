@@ -75,7 +75,7 @@ const char *err_name(int err);
 int err_is_rpc(int err);
 /* Returns the gRPC code: OK for 0, the table's code for ERR_RPC_*, and UNKNOWN otherwise. */
 enum grpc_code err_grpc_code(int err);
-/* Returns the ERR_RPC_* code with exactly this message, or 0 if there is none. */
+/* Returns the ERR_RPC_* code with this message, or 0. Details may follow a final colon. */
 int err_rpc_from_text(const char *text, unsigned long len);
 
 /* Returns true for ERR_NET and for its specific causes, such as ERR_NO_ROUTE. */

@@ -47,10 +47,7 @@ static void reject_diverged(struct service *s, struct grpc_call *call)
     if (apply_has_alarm(core_apply(s->core), SCHEMA_ALARM_CORRUPT)) {
         service_reject_at_version(core_compat_version(s->core), call, ERR_RPC_CORRUPT);
     } else {
-        grpc_call_fail_code(
-            call, GRPC_UNAVAILABLE,
-            "cairn: the data of this member differs from the majority and is not served. Use "
-            "another member, and run `cairnctl doctor` for the next step");
+        grpc_call_fail(call, ERR_RPC_DIVERGED, NULL);
     }
 }
 

@@ -126,8 +126,8 @@ static void on_call(void *arg, struct grpc_error *e)
 {
     struct startup *st = arg;
     const char *status = buf_cstr(&st->status);
-    grpc_error_set(e, GRPC_UNAVAILABLE, "cairn: this member is %s: %.*s",
-                   st->is_restoring ? "restoring from the backup" : "waiting to join its cluster",
+    grpc_error_set(e, GRPC_UNAVAILABLE, "%s %.*s",
+                   err_text(st->is_restoring ? ERR_RPC_RESTORING : ERR_RPC_JOINING),
                    (int)strcspn(status, ";"), status);
 }
 

@@ -387,8 +387,7 @@ static bool needs_other_member(const struct grpc_status *status)
 {
     int err = error_of(status);
     return err == ERR_RPC_NOT_SUPPORTED_FOR_LEARNER || err == ERR_RPC_DATA_FILES_LOST ||
-           slice_has_prefix(status->message,
-                            SLICE_LIT("cairn: the data of this member differs from the majority"));
+           err == ERR_RPC_DIVERGED || err == ERR_RPC_JOINING || err == ERR_RPC_RESTORING;
 }
 
 /* The request was rejected without any effect, so even a write may be retried. */
