@@ -430,3 +430,14 @@ def test_a_restore_by_time_is_never_late(t, seconds):
     time.sleep(2)
     put(s, 'later')
     assert keys(restored(t, url, '--to', rfc3339(target))) == ['kept']
+
+
+def test_wait_notices_a_deleted_base_backup(t):
+    path, url = repository(t)
+    s = server(t, url).start()
+    put(s, 'a')
+    put(s, 'b')  # the member now lists only the end of the change log
+    next(path.glob('*/image')).rename(t.dir / 'moved')
+    put(s, 'c')
+    s.kill()
+    assert keys(restored(t, url)) == ['a', 'b', 'c']

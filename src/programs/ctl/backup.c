@@ -235,10 +235,12 @@ int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms)
     const struct backup_status *s = &b->status;
     uint64_t started_ms = env_mono_ms(c->env);
     bool has_explained = false;
+    bool is_listed = false; /* only an access check notices that older objects are missing */
     ctl_sleep(c, CUT_MS);
     while (env_mono_ms(c->env) - started_ms < max_ms) {
         uint64_t waited_ms = env_mono_ms(c->env) - started_ms;
-        int rc = ctl_backup_poll(b, false, BACKUP_REQUEST_UPLOAD);
+        int rc = ctl_backup_poll(b, false,
+                                 BACKUP_REQUEST_UPLOAD | (is_listed ? 0 : BACKUP_REQUEST_ACCESS));
         if (rc != 0) {
             return rc;
         }
@@ -248,7 +250,8 @@ int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms)
                 "the uploader has no authentication key, so a restore would reject its "
                 "uploads. Set CAIRN_BACKUP_AUTH_KEY_FILE or CAIRN_PKI_DIR on every member");
         }
-        if (has_point_since(s, revision, waited_ms)) {
+        is_listed = s->observer->access_age_ms <= waited_ms;
+        if (is_listed && has_point_since(s, revision, waited_ms)) {
             return 0;
         }
         if (!has_explained && waited_ms >= EXPLAIN_AFTER_MS && s->severity >= BACKUP_WARNING) {
