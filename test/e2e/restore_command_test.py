@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from backups import key_pair
 from cairn_test import until
 from installed import Background, Installed
 from operations import DATA
@@ -117,7 +118,7 @@ def test_wait_outlasts_the_certificate(t):
 def test_regret_and_lost_coordinator(t):
     r = started(t)
     r.restore('cairnctl restore snapshot.db')
-    r.restore(f'cairnctl restore --from-disk {DATA}/restore.old-*')
+    assert 'may have a newer' in r.restore(f'cairnctl restore --from-disk {DATA}/restore.old-*')
     assert value(r) == 'new' and r.revision() == 4_000_000_000
 
     run = Background(r, 'm3', 'cairnctl restore --to latest')
@@ -164,3 +165,28 @@ def test_unmounted_volumes(t):
     r.at('m1', 'echo CAIRN_BACKUP_TO=file:///missing >> /etc/default/cairn')
     r.restore('cairnctl restore snapshot.db --start-revision=8000000000')
     until('the backup continues', lambda: 'revision 8000000000 of' in r.at('m2', 'cairnctl restore --dry-run --to latest', ok=False)[0])
+
+
+@pytest.mark.nightly
+def test_new_machines_lack_the_encryption_setting(t):
+    r = started(t)
+    certificate = key_pair(t, 'backup', ['rsa:2048'])[0].read_text()
+    for name in r.members:
+        r.at(name, f"echo '{certificate}' > /etc/cairn/backup.crt; echo CAIRN_BACKUP_ENCRYPT_TO=/etc/cairn/backup.crt >> /etc/default/cairn;"
+                   'systemctl restart cairn; sed -i /ENCRYPT_TO/d /etc/default/cairn')
+    r.wait_healthy()
+    r.admin('cairnctl put k secret; cairnctl backup wait')
+    r.lose(*r.members, restarts=True)
+    fails(r, 'm1', 'cairnctl restore --dry-run snapshot.db', 'would upload its data unencrypted')
+    r.at('m1', 'cairnctl restore --dry-run snapshot.db --allow-plaintext')
+
+
+@pytest.mark.nightly
+def test_a_later_restore_ends_the_wait(t):
+    r = started(t)
+    r.at('m3', 'systemctl stop cairn')
+    output = r.restore('cairnctl restore snapshot.db --without=m3', ('m2',))
+    first = Background(r, 'm3', f'cairnctl rejoin --no-service {re.search(ID, output)[1]}')
+    first.expect('Waiting for the vote of m3')
+    second = Background(r, 'm3', 'cairnctl restore snapshot.db')
+    assert f'the restore {second.expect(ID)[1]} has replaced this one' in first.wait(1)

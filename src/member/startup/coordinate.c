@@ -276,6 +276,11 @@ static void mistakes_print(const struct manual_restore *m)
         manual_print(m, "The restore of %s has succeeded. This is a new one.", time);
     }
     mem_free(origin);
+    if (m->options->source == RESTORE_FROM_DISK && m->options->path[0] != '\0') {
+        manual_print(m,
+                     "Warning: another machine may have a newer copy of this directory. Run this "
+                     "command with --dry-run on each, and restore the highest verified revision.");
+    }
     for (size_t i = 0; i < m->without.count; i++) {
         const char *name = m->without.items[i];
         bool is_known = false;
@@ -326,9 +331,10 @@ static void consequences_print(const struct manual_restore *m)
                 p->name);
         }
     }
-    manual_print(
-        m, "The restore needs %s. The cluster is unavailable until each has left the old one.%s",
-        buf_cstr(&names), buf_cstr(&silent));
+    manual_print(m,
+                 "The restore needs %s. The old cluster takes writes while it has a quorum; "
+                 "the new one starts when all have left.%s",
+                 buf_cstr(&names), buf_cstr(&silent));
     manual_print(m, "With Kubernetes, stop kube-controller-manager until the restore has finished. "
                     "It can delete restored objects.");
     buf_deinit(&names);

@@ -310,6 +310,20 @@ static void votes_count(struct manual_restore *m, size_t count, bool shows_failu
     strv_deinit(&missing);
 }
 
+/* Without the lock, another command may have marked this machine for a later restore. */
+static int marker_check(const struct manual_restore *m)
+{
+    struct restore_markers saved;
+    int err = restore_markers_load(&m->st->staging, &saved, m->st->error);
+    uint64_t id = err == 0 ? restore_markers_current(&saved).cluster_id : 0;
+    if (id == 0 || restore_markers_find(&m->st->markers, id) != NULL) {
+        return err;
+    }
+    buf_printf(m->st->error,
+               "the restore %" PRIx64 " has replaced this one. Its command shows the progress", id);
+    return ERR_EXISTS;
+}
+
 int manual_votes_await(struct manual_restore *m, size_t count)
 {
     struct buf voters = BUF_INIT;
@@ -321,6 +335,7 @@ int manual_votes_await(struct manual_restore *m, size_t count)
         buf_clear(&voters);
         err = manual_poll(m);
         votes_count(m, count, ++polls > RESTART_POLLS, &voters);
+        err = err != 0 ? err : marker_check(m);
         err = err != 0 ? err : quorum_check(m, m->st->peers);
     } while (err == 0 && m->st->reason.len > 0 && (err = manual_wait(m)) == 0);
     if (err == 0) {
@@ -442,7 +457,8 @@ static int rejoin_unknown(const struct startup *st, uint64_t cluster_id)
         }
     }
     buf_append_cstr(st->error,
-                    ". Nothing was changed. Use the ID that `cairnctl restore` has printed");
+                    ". Nothing was changed. Use the ID that `cairnctl restore` has printed, "
+                    "and check that the member runs on that machine");
     return ERR_NOT_FOUND;
 }
 

@@ -67,6 +67,18 @@ static int snapshot_read(struct manual_restore *m)
     return err;
 }
 
+static int encryption_require(const struct startup *st)
+{
+    if (st->options.allows_plaintext || st->fetch.trust.requires_encryption) {
+        return 0;
+    }
+    buf_append_cstr(
+        st->error,
+        "the restored cluster would upload its data unencrypted. Set "
+        "CAIRN_BACKUP_ENCRYPT_TO on every machine and restart it, or add --allow-plaintext");
+    return ERR_INVALID;
+}
+
 static int backup_read(struct manual_restore *m)
 {
     struct startup *st = m->st;
@@ -76,12 +88,7 @@ static int backup_read(struct manual_restore *m)
                         "--to needs a continuous backup, but this member has no CAIRN_BACKUP_TO");
         return ERR_INVALID;
     }
-    if (st->fetch.key != NULL && !st->options.allows_plaintext &&
-        !st->fetch.trust.requires_encryption) {
-        buf_append_cstr(
-            st->error,
-            "the restored cluster would upload its data unencrypted. Set "
-            "CAIRN_BACKUP_ENCRYPT_TO on every machine and restart it, or add --allow-plaintext");
+    if (st->fetch.key != NULL && encryption_require(st) != 0) {
         return ERR_INVALID;
     }
     m->backup_end = manual_backup_end(m);
@@ -263,6 +270,7 @@ static int backup_members_read(struct manual_restore *m)
 int manual_source_verify(struct manual_restore *m)
 {
     int err = is_latest(m->options) ? 0 : backup_members_read(m);
+    err = err != 0 || !m->st->fetch.has_found_encrypted ? err : encryption_require(m->st);
     err = err != 0 ? err : is_own_disk(m->options) ? disk_read(m, false) : source_read(m);
     if (err == 0 && is_latest(m->options)) {
         err = restore_members_read(m->st->staging.disk, m->file, &m->backup_members, m->st->error);

@@ -135,6 +135,7 @@ int backup_fetch_object(struct backup_fetch *f, const char *name, uint64_t *time
 int backup_fetch_decrypt(struct backup_fetch *f, const char *name, struct buf *error)
 {
     struct buf text = BUF_INIT;
+    f->has_found_encrypted |= cms_is_encrypted(rcbuf_slice(f->call.bytes));
     int err = cms_decrypt(f->key, &f->call.bytes, &text);
     if (err != 0) {
         buf_printf(error, "%s/%s: %s", f->store->url, name, buf_cstr(&text));

@@ -57,6 +57,7 @@ struct backup_fetch {
     /* Returns the free space of the file system at `path`. May be NULL, which skips the check
      * before a download. */
     int (*disk_free)(const char *path, uint64_t *out_bytes);
+    bool has_found_encrypted; /* out: it has tried to decrypt an encrypted object */
     /* Private, except that the caller may set call.timeout_ms for all following requests.
      * call.bytes holds the last object that was downloaded. */
     struct objstore_call call;
