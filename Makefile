@@ -219,7 +219,7 @@ tsan:
 	@tools/deps.sh build test
 	@tools/run_tests.py --build $(BUILD) --only tsan-unit,tsan
 
-## analyze        run check with clang-tidy's static analyzer too (about 20 minutes on two cores)
+## analyze        run check with clang-tidy's static analyzer too (20 to 35 minutes on two cores)
 analyze: all
 	@tools/deps.sh check
 	@tools/check.py --build $(BUILD) --analyze

@@ -177,6 +177,8 @@ def tidy(build, files, is_analyzing):
         r = subprocess.run(['clang-tidy', '--quiet', '-p', build, *checks, path], cwd=ROOT,
                            capture_output=True, text=True)
         findings = [line for line in r.stdout.splitlines() if 'warning:' in line or 'error:' in line]
+        # The analyzer's findings in a header depend on the caller.
+        findings = [f'{line}, from {path}' if 'clang-analyzer' in line and path not in line else line for line in findings]
         return findings or ([f'{path}: clang-tidy exited with status {r.returncode}'] if r.returncode else [])
 
     with ThreadPoolExecutor(os.cpu_count()) as pool:

@@ -101,6 +101,7 @@ int os_resolve(const char *host_port, struct buf *out)
         i++;
     }
     if (err == 0) {
+        ensure(ips.count > 0);
         buf_printf(out, i < ips.count ? "%s:%lu" : "[%s]:%lu", ips.items[i % ips.count],
                    strtoul(a.port, NULL, 10));
     }

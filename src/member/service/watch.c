@@ -502,9 +502,8 @@ static void ahead_forget(struct watch_call *wc)
 void service_stale_watches_raise(struct service *s, struct condition_set *set)
 {
     enum { LAG_MAX_MS = 5000 }; /* a client may come from a member that is ahead of this one */
-    while (!list_is_empty(&s->watches->ahead)) {
-        struct watch_call *wc =
-            LIST_ENTRY(list_first(&s->watches->ahead), struct watch_call, ahead_node);
+    LIST_FOREACH (&s->watches->ahead, n) {
+        struct watch_call *wc = LIST_ENTRY(n, struct watch_call, ahead_node);
         if (wc->ahead->start_rev <= current_rev(wc) + 1) {
             ahead_forget(wc);
             continue;

@@ -76,6 +76,7 @@ void ctl_diff_values(struct slice before, struct slice after, struct kube_shown 
     struct arena arena;
     const char *problem = NULL;
     size_t start = out->len;
+    bool is_same = slice_equal(before, after);
     arena_init(&arena, 0);
     struct kube_node *a = before.data == NULL ? NULL : kube_decode(&arena, before, 0, &problem);
     struct kube_node *b =
@@ -87,9 +88,8 @@ void ctl_diff_values(struct slice before, struct slice after, struct kube_shown 
         kube_print_diff(a, b, out);
     }
     if (out->len == start) {
-        buf_append_cstr(out, slice_equal(before, after)
-                                 ? "  (same value)\n"
-                                 : "  (only hidden fields or the encoding changed)\n");
+        buf_append_cstr(out, is_same ? "  (same value)\n"
+                                     : "  (only hidden fields or the encoding changed)\n");
     }
     arena_deinit(&arena);
 }

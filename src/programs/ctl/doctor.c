@@ -182,6 +182,7 @@ void doctor_evaluate(const struct doctor_state *s, struct doctor_findings *out)
     if (doctor_etcd_count(s) > 0) {
         run_checks(s, doctor_migration_checks, doctor_migration_check_count, out);
     }
+    ensure(s->reported != NULL || s->reported_count == 0);
     /* After the checks, because an outage such as quorum loss also stops the backup. */
     for (size_t i = 0; i < s->reported_count && out->count < DOCTOR_FINDINGS_MAX; i++) {
         out->items[out->count++] = (struct doctor_finding){&s->reported[i], NULL, 1};

@@ -109,7 +109,7 @@ int plan_rows_add(struct mvcc_plan *plan, struct mvcc_item item, const struct wi
                            .item = item,
                            .value_len = (uint32_t)value.len,
                            .kv_len = plan->keys_only ? item.len : 0};
-    row.data = value.len + row.kv_len > 0 ? mem_alloc(value.len + row.kv_len) : NULL;
+    row.data = value.len > 0 || row.kv_len > 0 ? mem_alloc(value.len + row.kv_len) : NULL;
     if (value.len > 0) {
         memcpy(row.data, value.data, value.len);
     }

@@ -252,6 +252,7 @@ static int plan_copy(struct mvcc_txn *t)
     if (p->store == NULL) {
         return 0;
     }
+    ensure(t->body != NULL); /* response_drop closes the plan */
     while (p->emitted < p->item_count) {
         if (step_is_spent(t->store)) {
             return ERR_AGAIN;
