@@ -25,7 +25,8 @@ if [ "$arch" != "$own" ]; then
 fi
 name=cairn-$version-linux-$arch
 tree=$out/$name
-debug="['-g1', '-ffile-prefix-map=$(pwd -P)=.', '-ffile-prefix-map=$PWD=.']"
+# With DWARF 5, gcc 12 leaves the build directory in fat LTO objects despite the prefix map.
+debug="['-gdwarf-4', '-g1', '-ffile-prefix-map=$(pwd -P)=.', '-ffile-prefix-map=$PWD=.']"
 
 # usage: pack PARENT DIRECTORY
 pack() {
