@@ -316,7 +316,8 @@ static int marker_check(const struct manual_restore *m)
     struct restore_markers saved;
     int err = restore_markers_load(&m->st->staging, &saved, m->st->error);
     uint64_t id = err == 0 ? restore_markers_current(&saved).cluster_id : 0;
-    if (id == 0 || restore_markers_find(&m->st->markers, id) != NULL) {
+    if (id == 0 || id == m->marker.cluster_id ||
+        restore_markers_find(&m->st->markers, id) != NULL) {
         return err;
     }
     buf_printf(m->st->error,
