@@ -24,6 +24,9 @@
 #include "replica/internal.h"
 
 enum { NS_PER_MS = 1000000, FASTER_FACTOR = 4, TRIAL_MEMORY_MS = 60000 };
+/* The transferee needs two writes to catch up and a third for its own vote; one is spare. It loses
+ * the election if the leader accepts a proposal before then. */
+enum { TRANSFER_WRITES = 4 };
 
 uint64_t replica_disk_stall_ms(const struct replica *r)
 {
@@ -90,7 +93,7 @@ static bool try_transfer(struct replica *r, uint64_t threshold_ms)
     if (d->trial_index != 0 && match >= d->trial_index) {
         d->trial_index = 0;
         d->transferee = to;
-        d->transfer_until_ms = r->now_ms + 2 * trial_age_ms;
+        d->transfer_until_ms = r->now_ms + TRANSFER_WRITES * trial_age_ms;
         replica_transfer_to_best_voter(r, NULL, "the disk of this leader is stalled");
         return false;
     }

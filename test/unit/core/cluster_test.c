@@ -333,15 +333,13 @@ static void disk_stall_transfers_leadership(void **state)
     assert_true(q.is_done && q.req.err == 0);
 }
 
-/* Both the transfer and the votes take longer than an election timeout. */
-static void a_hung_leader_is_replaced_by_a_slow_follower(void **state)
+static void expect_hung_leader_replaced_in_one_election(uint64_t write_ns)
 {
-    (void)state;
     static struct cf_request puts[150];
-    const uint64_t write_ns = 2200 * 1000000ULL;
     start(3);
     put_many(0, 3, "v");
     unsigned leader = cf_wait_leader(&f);
+    uint64_t term = cf_status(&f, leader).raft.hard.term;
     for (unsigned i = 0; i < 3; i++) {
         sim_worker_latency_set(sim_host_env(f.members[i].host), ENV_THREAD_WAL, write_ns, write_ns);
     }
@@ -350,13 +348,26 @@ static void a_hung_leader_is_replaced_by_a_slow_follower(void **state)
         cf_put_begin(&f, (leader + 1) % 3, &puts[i], "a", "1");
         cf_run(&f, 300);
     }
-    assert_true(cf_leader(&f) < 3 && cf_leader(&f) != leader);
     sim_worker_hold(sim_host_env(f.members[leader].host), ENV_THREAD_WAL, false);
+    assert_true(cf_leader(&f) < 3 && cf_leader(&f) != leader);
+    assert_int_equal(cf_status(&f, cf_leader(&f)).raft.hard.term, term + 1);
     for (unsigned i = 0; i < 3; i++) {
         sim_worker_latency_set(sim_host_env(f.members[i].host), ENV_THREAD_WAL, 0, 0);
     }
     cf_run(&f, 10000);
     cf_check_equal(&f);
+}
+
+/* The transfer takes longer than an election timeout. If the leader accepts writes again before the
+ * transferee has asked for votes, the transferee falls behind and loses the election. */
+static void a_hung_leader_is_replaced_by_a_slow_follower(void **state)
+{
+    (void)state;
+    for (uint64_t write_ms = 400; write_ms < 2200; write_ms += 100) {
+        expect_hung_leader_replaced_in_one_election(write_ms * 1000000);
+        cf_deinit(&f);
+    }
+    expect_hung_leader_replaced_in_one_election(2200 * 1000000ULL);
 }
 
 /* Without writes, the leader must probe its disk. */
