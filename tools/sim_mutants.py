@@ -290,7 +290,7 @@ MUTANTS = [
      [('src/member/backup/repository/seal.c', 'if (t->allows_unauthenticated || tag_is', 'if (true || tag_is')]),
     ('backup-deletes-unverified', 'guarantee 5: retention trusts the names of base backups', 'backup/prune',
      [('src/member/backup/uploader/prune.c', 'unverified_find(s, deletes_anything(s));', 'unverified_find(s, deletes_anything(s)) * 0 + l->base_count;')]),
-    ('backup-always-green', 'guarantee 6: the status omits the results of the presence check', 'backup/model',
+    ('backup-always-green', 'guarantee 6: the status omits the results of the presence check', 'backup/verify',
      [('src/member/backup/uploader/agent_status.c', 'add_if(r, BACKUP_CAUSE_UNRESTORABLE, b->monitor.presence_check.corruption);', '')]),
     ('backup-kept-by-own-clock', "retention and recovery point times use the member's own clock",
      'backed-up', [('src/member/backup/uploader/uploader_time_marks.c', 'return s->clock_seen_ms == 0', 'return s->clock_seen_ms < UINT64_MAX')]),

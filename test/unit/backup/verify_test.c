@@ -550,6 +550,32 @@ static void deleted_objects_trigger_a_new_base_backup(void **state)
     }
 }
 
+static bool is_reported_unrestorable(struct world *w)
+{
+    static struct backup_agent_status status;
+    assert_true(backup_agent_evaluate(&w->backup, &status));
+    return backup_status_has_finding(&status.status, BACKUP_CAUSE_UNRESTORABLE);
+}
+
+/* A new base backup cannot close a gap above the cluster's revision, so the finding stays. */
+static void the_status_reports_a_gap_in_the_log(void **state)
+{
+    (void)state;
+    struct world *w = world_open(3);
+    struct backup_uploader_position at;
+    char name[BACKUP_NAME_BYTES];
+    write_some(w, 10);
+    mf_wait_ms(&w->m, 2 * PRESENCE_CHECK_SETTLE_MS);
+    assert_false(is_reported_unrestorable(w));
+    assert_true(backup_uploader_get_position(w->backup.uploader, &at));
+    const struct backup_segment far = {.from = at.revision + 999, .to = at.revision + 1000};
+    backup_segment_name(&at.timeline, &far, name);
+    sim_bucket_add_empty(w->bucket, name);
+    mf_wait_ms(&w->m, PRESENCE_CHECK_PERIOD_MS + 2 * PRESENCE_CHECK_SETTLE_MS);
+    assert_true(is_reported_unrestorable(w));
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -566,6 +592,7 @@ int main(void)
         cmocka_unit_test(restore_retries_lost_responses),
         cmocka_unit_test(restore_rejects_a_disk_that_is_too_small),
         cmocka_unit_test(deleted_objects_trigger_a_new_base_backup),
+        cmocka_unit_test(the_status_reports_a_gap_in_the_log),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
