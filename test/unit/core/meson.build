@@ -6,7 +6,7 @@ foreach name, more : {'member': ['single_member_fixture.c'], 'proposal_queue': [
     include_directories: core_test_inc,
     dependencies: [node_dep, core_test_deps]), suite: 'unit', timeout: 300)
 endforeach
-foreach name : ['auth', 'cluster', 'db_repair', 'lease', 'leader_change', 'log_hold', 'move_leader', 'pin', 'priority', 'watch']
+foreach name : ['auth', 'cluster', 'db_repair', 'disk_stall', 'lease', 'leader_change', 'log_hold', 'move_leader', 'pin', 'priority', 'watch']
   test('core_' + name, executable('core_' + name + '_test', name + '_test.c', link_whole: cluster_fixture_lib,
     include_directories: core_test_inc,
     dependencies: core_test_deps), suite: 'unit', timeout: 300)
