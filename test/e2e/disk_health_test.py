@@ -4,6 +4,7 @@ During a stall, writes neither complete nor fail. The member reports it in its h
 when idle, a leader transfers leadership, and the member recovers with the disk. A full disk is reported differently
 from an exceeded quota.
 """
+import json
 import signal
 import threading
 import time
@@ -68,6 +69,32 @@ def test_stalled_idle_leader_transfers_leadership(t):
     others[0].ctl('put', 'a', '1')
     until('the end of the stall', lambda: STALL_ENDED in leader.log())
     until('the value', lambda: leader.ctl('get', 'a', '--print-value-only', '--consistency', 's')[0] == '1\n')
+
+
+def test_snapshot_save_skips_a_stalled_member(t):
+    """The stalled member is the first endpoint, and its status shows a follower that is only a few entries behind."""
+    c = Cluster(t, 3)
+    for m in c.members:
+        with_failpoints(m)
+    c.start()
+    leader = c.leader()
+    stalled, follower = (m for m in c.members if m is not leader)
+    arm(stalled, 'raftBeforeSave', '1*sleep("600s")')
+    expect_condition(stalled, 'disk_stalled')
+    revision = follower.json('put', 'a', '1')['header']['revision']
+
+    def save(ctl, *members):
+        path = str(t.dir / 'saved.db')
+        err = c.ctl('snapshot', 'save', path, '--dial-timeout=3s', ctl=ctl, members=members)[1]
+        return json.loads(t.run([t.bin('cairnutl'), 'snapshot', 'status', path, '-w', 'json'])[0])['revision'], err
+
+    for ctl in ('etcdctl', 'cairnctl'):
+        assert save(ctl, stalled, follower, leader)[0] == revision
+    # If no member can confirm that it is current, the one with the most data is used.
+    leader.kill()
+    saved, err = save('cairnctl', stalled, follower)
+    assert saved == revision and 'may lack recent writes' in err, err
+    stalled.kill()
 
 
 def test_cpu_starvation_is_reported(t):

@@ -106,8 +106,7 @@ static void mark_laggards(struct ctl_endpoint_selector *p)
     }
 }
 
-/* Members without a leader do not catch up, so the one that applied the most has the newest
- * data. */
+/* Untrusted members may not catch up, so the one that applied the most has the newest data. */
 static bool is_better(const struct ctl_candidate *a, const struct ctl_candidate *b)
 {
     if (a->rank != b->rank) {
@@ -120,12 +119,12 @@ static bool is_better(const struct ctl_candidate *a, const struct ctl_candidate 
 }
 
 /* A stable sort: equal endpoints keep their order from the command line. */
-static void sort(struct ctl_endpoint_selector *p)
+static void sort_from(struct ctl_endpoint_selector *p, size_t first)
 {
-    for (size_t i = 1; i < p->row_count; i++) {
+    for (size_t i = first + 1; i < p->row_count; i++) {
         struct ctl_candidate row = p->rows[i];
         size_t at = i;
-        for (; at > 0 && is_better(&row, &p->rows[at - 1]); at--) {
+        for (; at > first && is_better(&row, &p->rows[at - 1]); at--) {
             p->rows[at] = p->rows[at - 1];
         }
         p->rows[at] = row;
@@ -178,8 +177,15 @@ int ctl_endpoint_select(struct ctl_endpoint_selector *p, struct ctl *c)
     }
     mark_laggards(p);
     log_unreachable(p);
-    sort(p);
+    sort_from(p, 0);
     return p->count > 0 ? 0 : fail_all_unreachable(p);
+}
+
+void ctl_endpoint_distrust(struct ctl_endpoint_selector *p, size_t index)
+{
+    ensure(index < p->count);
+    p->rows[index].rank = CTL_RANK_UNTRUSTED;
+    sort_from(p, index);
 }
 
 void ctl_endpoint_selector_deinit(struct ctl_endpoint_selector *p)
@@ -195,6 +201,6 @@ void ctl_endpoint_selector_deinit(struct ctl_endpoint_selector *p)
 const char *ctl_endpoint_rank_text(enum ctl_endpoint_rank rank)
 {
     static const char *const texts[] = {"follower", "leader", "learner or lagging",
-                                        "leaderless or corrupt", "unreachable"};
+                                        "possibly stale or corrupt", "unreachable"};
     return texts[rank];
 }

@@ -15,7 +15,7 @@ enum ctl_endpoint_rank {
     CTL_RANK_FOLLOWER, /* preferred, to keep load off the leader */
     CTL_RANK_LEADER,
     CTL_RANK_LAGGING,   /* a learner, or a follower that is far behind */
-    CTL_RANK_UNTRUSTED, /* has no leader and may be stale, or has a CORRUPT alarm */
+    CTL_RANK_UNTRUSTED, /* has no leader, failed a linearizable read, or has a CORRUPT alarm */
     CTL_RANK_UNREACHABLE,
 };
 
@@ -44,6 +44,8 @@ struct ctl_endpoint_selector {
  * to --command-timeout, and logs each endpoint that does not respond. Returns exit status 1, with
  * ctl.fail set, if none responds. Invalid settings return their own exit status. */
 MUST_USE int ctl_endpoint_select(struct ctl_endpoint_selector *p, struct ctl *c);
+/* Ranks rows[index] as untrusted, and sorts the rows from `index` on again. */
+void ctl_endpoint_distrust(struct ctl_endpoint_selector *p, size_t index);
 /* Closes the clients. Also required after a failure. */
 void ctl_endpoint_selector_deinit(struct ctl_endpoint_selector *p);
 /* Returns true if the status lists this alarm for this member. The entries look like "memberID:123

@@ -5,8 +5,8 @@
  * `save` writes the stream to FILE.part. Once the size shows that the checksum has arrived, it
  * syncs and renames the file, so FILE appears atomically. As cairnctl, it verifies the pages first.
  *
- * With several endpoints, it uses one that responds and prefers a follower. If the transfer fails,
- * it restarts from the beginning with the next endpoint.
+ * With several endpoints, it uses one that confirms that it is current, and prefers a follower. If
+ * the transfer fails, it restarts from the beginning with the next endpoint.
  */
 #include <inttypes.h>
 
@@ -277,6 +277,13 @@ static int save_from_any(struct save *s)
     int rc = ctl_endpoint_select(&selector, c);
     for (size_t i = 0; i < selector.count; i++) {
         const struct ctl_candidate *from = &selector.rows[i];
+        /* The status of a member with a hung disk can look like that of any follower. */
+        while (from->rank < CTL_RANK_UNTRUSTED &&
+               (confirm_current(s, from->client) != 0 || s->may_be_stale)) {
+            log_warn("endpoint could not confirm that it is current",
+                     LOG_STR("endpoint", from->endpoint));
+            ctl_endpoint_distrust(&selector, i);
+        }
         log_at_(from->rank <= CTL_RANK_LEADER ? LOG_INFO : LOG_WARN, NULL,
                 "selected one of several endpoints for the snapshot",
                 LOG_STR("endpoint", from->endpoint),
