@@ -393,7 +393,7 @@ MUTANTS = [
     ('manual-restore-own-cancel', 'a marked machine returns to the old cluster without a cancel', 'T1 --restores',
      [('src/member/startup/marked.c', 'same->phase == RESTORE_CANCELED', 'same->phase != RESTORE_UNDECIDED')]),
     ('manual-restore-low-revision', 'the first revision ignores the old cluster', 'T4 --restores',
-     [('src/member/startup/coordinate.c', 'u64_max(machines_revision(st), (uint64_t)m->point.revision)', '(uint64_t)m->point.revision'),
+     [('src/member/startup/coordinate.c', 'u64_max(machines_revision(m), (uint64_t)m->point.revision)', '(uint64_t)m->point.revision'),
       ('src/member/startup/coordinate.c', 'may_have_served ? e->start_revision : 0', 'may_have_served'),
       ('src/member/startup/coordinate.c', '(uint64_t)st->min_start_revision', '0'),
       ('src/member/startup/coordinate.c', 'if (st->fetch.store == NULL ||', 'if (m->facts.is_staged ||')]),

@@ -37,6 +37,7 @@ def mistakes_change_nothing(r):
     for command, text in (
             ('restore --yes truncated.db', 'truncated.db is truncated or corrupt'),
             ('restore --yes --skip-hash-check truncated.db', 'holds no intact database'),
+            ('restore --yes <(cat snapshot.db)', 'is empty or not a regular file'),
             ('restore --yes large.db', f'not enough disk space in {DATA}'),
             ('restore --yes missing.db', 'cannot read missing.db'),
             ('restore --yes --to -10m', 'Nothing was changed'),
@@ -101,6 +102,38 @@ def test_mistakes(t):
     mistakes_change_nothing(r)
     cancel(r)
     excluded_machines_return(r)
+
+
+@pytest.mark.nightly
+def test_running_members_hold_the_last_copy(t):
+    r, warning = started(t), 'may exist only in running members whose data files were removed'
+    for name in r.members:
+        r.at(name, 'sed -i /BACKUP/d /etc/default/cairn; systemctl restart cairn')
+    r.wait_healthy()
+
+    def write_and_remove_files():
+        r.admin('cairnctl put k last')
+        r.assert_equal()
+        revision = r.revision()
+        for name in r.members:
+            assert warning not in r.at('m1', 'cairnctl restore --dry-run snapshot.db')[0]
+            r.at(name, f'rm -r {DATA}')
+            until('the loss is detected', lambda: 'data files lost' in r.at(name, 'systemctl show -P StatusText cairn')[0])
+        return revision
+
+    revision = write_and_remove_files()
+    before = [r.at(name, 'systemctl show -P MainPID cairn') for name in r.members]
+    out, err, rc = r.at('m1', 'cairnctl restore --yes --wait=1s snapshot.db', ok=False)
+    assert rc != 0 and f'{revision} {warning}' in out and f'is at revision {revision},' in out and '--allow-older' in err, out + err
+    assert warning in r.at('m1', 'cairnctl restore --from-disk', ok=False)[0]
+    assert [r.at(name, 'systemctl show -P MainPID cairn') for name in r.members] == before
+    r.admin('cairnctl snapshot save rescued.db')
+    assert warning not in r.restore('cairnctl restore rescued.db') and value(r) == 'last'
+
+    # After the restart of the members, only the command knows the revisions that clients have seen.
+    revision = write_and_remove_files()
+    r.restore('cairnctl restore --allow-older snapshot.db')
+    assert value(r) == 'old' and r.revision() > revision
 
 
 @pytest.mark.nightly

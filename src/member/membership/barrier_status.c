@@ -56,6 +56,7 @@ void restore_barrier_status_encode(const struct restore_barrier_status *p, struc
                    "\nunapplied %" PRIu64 "\nterm %" PRIu64 "\nindex %" PRIu64 "\n",
                    p->is_marked, p->has_data, at->cluster_id, at->revision, at->unapplied, at->term,
                    at->index);
+        buf_append_cstr(out, p->has_lost_files ? "lost-files 1\n" : "");
     }
 }
 
@@ -90,6 +91,7 @@ static int field_decode(struct restore_barrier_status *p, struct slice key, stru
                    {"term", &p->position.term, 64},
                    {"index", &p->position.index, 64}};
     p->is_marked |= slice_equal_cstr(key, "marked") && slice_equal_cstr(value, "1");
+    p->has_lost_files |= slice_equal_cstr(key, "lost-files") && slice_equal_cstr(value, "1");
     p->has_data |= slice_equal_cstr(key, "data") && slice_equal_cstr(value, "1");
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
         if (slice_equal_cstr(key, texts[i].key)) {

@@ -56,6 +56,7 @@ struct restore_barrier_status {
     /* With BARRIER_STATUS_NOT_EMPTY. plan.members is the list of a marked machine. */
     bool is_marked; /* a marker keeps its member from running */
     bool has_data;
+    bool has_lost_files; /* its data exists only until its process ends */
     struct restore_position position;
     struct slice voters, learners; /* from restore_barrier_members_append */
 };

@@ -173,13 +173,13 @@ static void backup_stop(void *arg)
     }
 }
 
-/* The data files are lost. Without its transport the member counts as down for the others. */
 static void on_auth_changed(void *arg)
 {
     struct node *n = arg;
     service_on_auth_changed(n->parts.service);
 }
 
+/* The data files are lost. Without its transport the member counts as down for the others. */
 static void on_fenced(void *arg)
 {
     struct node *n = arg;

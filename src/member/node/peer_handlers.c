@@ -201,6 +201,7 @@ static void handle_restore_status(void *arg, struct buf *out)
         .name = slice_cstr(n->config.driver.name),
         .markers = buf_slice(&markers),
         .has_data = true,
+        .has_lost_files = driver_lost_files(n->parts.driver) != NULL,
         .position = {.cluster_id = core_cluster_id(core), .revision = (uint64_t)core_rev(core)},
         .voters = buf_slice(&voters),
         .learners = buf_slice(&learners)};

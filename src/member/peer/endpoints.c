@@ -450,9 +450,10 @@ void peer_endpoint_request(void *arg, struct net_http_req *req)
     if (is_extension && !peer_access_check(&t->access, req)) {
         return;
     }
+    /* A member that has lost its files stops its transport, but a restore must learn of it. */
     if (endpoint != NULL &&
-        /* a 404 would mean that a lease does not exist */
-        (t->is_stopped || t->is_resyncing)) {
+        (t->is_stopped ? endpoint->kind != ENDPOINT_RESTORE_STATUS : t->is_resyncing)) {
+        /* A 404 would mean that a lease does not exist. */
         peer_respond_text(t, req, 503, t->is_stopped ? "it is stopping" : "its database is corrupt",
                           false);
         return;

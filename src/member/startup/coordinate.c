@@ -23,9 +23,10 @@ static bool is_excluded(const struct manual_restore *m, const struct startup_pee
 }
 
 /* Returns the highest revision of any machine's data. */
-static uint64_t machines_revision(const struct startup *st)
+static uint64_t machines_revision(const struct manual_restore *m)
 {
-    uint64_t highest = 0;
+    const struct startup *st = m->st;
+    uint64_t highest = m->unlinked_revision;
     for (size_t i = 0; i < st->peer_count; i++) {
         highest = u64_max(highest, st->peers[i].status.position.revision);
     }
@@ -36,7 +37,7 @@ static uint64_t machines_revision(const struct startup *st)
 static uint64_t start_revision_min(const struct manual_restore *m)
 {
     const struct startup *st = m->st;
-    uint64_t highest = u64_max(machines_revision(st), (uint64_t)m->point.revision);
+    uint64_t highest = u64_max(machines_revision(m), (uint64_t)m->point.revision);
     for (size_t i = 0; i < st->peer_count; i++) {
         const struct restore_markers *list = &st->peers[i].markers;
         for (const struct restore_marker *e = list->items; e < list->items + list->count; e++) {
@@ -234,11 +235,33 @@ static int cluster_derive(const struct manual_restore *m, struct restore_new_clu
     return err;
 }
 
+/* The fence restarts every member, and one that has lost its files has no old data to move aside. */
+static void last_copy_check(struct manual_restore *m)
+{
+    const struct startup *st = m->st;
+    uint64_t kept = u64_max((uint64_t)m->point.revision, (uint64_t)manual_backup_end(m).revision);
+    for (size_t i = 0; i < st->peer_count; i++) {
+        kept = u64_max(kept, st->peers[i].status.position.revision);
+        m->unlinked_revision = u64_max(m->unlinked_revision, st->peers[i].unlinked_revision);
+    }
+    if (m->unlinked_revision > kept) {
+        m->facts.lacks_newest_data = true;
+        manual_print(
+            m,
+            "Warning: revision %" PRIu64
+            " may exist only in running members whose data files were removed or replaced. A "
+            "restore restarts them, which can destroy it. To keep it, first run `cairnctl "
+            "snapshot save FILE` with all members in --endpoints, and restore that file.",
+            m->unlinked_revision);
+    }
+}
+
 static int verify(struct manual_restore *m)
 {
     m->facts.is_verified = true;
     int err = repository_read(m);
     err = err != 0 ? err : manual_source_verify(m);
+    last_copy_check(m); /* also after an error, because --from-disk fails on such a member */
     return err != 0 ? err : repository_write(m);
 }
 
@@ -298,7 +321,7 @@ static void consequences_print(const struct manual_restore *m)
 {
     const struct startup *st = m->st;
     int64_t newest =
-        (int64_t)u64_max(machines_revision(st), (uint64_t)manual_backup_end(m).revision);
+        (int64_t)u64_max(machines_revision(m), (uint64_t)manual_backup_end(m).revision);
     struct buf names = BUF_INIT, silent = BUF_INIT;
     if (m->options->source == RESTORE_FROM_DISK && m->options->path[0] == '\0') {
         manual_print(

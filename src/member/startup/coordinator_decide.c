@@ -6,9 +6,6 @@ static enum coordinator_step decide_after_fence(const struct coordinator_facts *
     if (!f->is_resolved) {
         return COORDINATOR_RESOLVE;
     }
-    if (f->lacks_newest_data) {
-        return COORDINATOR_ASK_OLDER;
-    }
     if (!f->is_staged) {
         return COORDINATOR_STAGE;
     }
@@ -31,6 +28,9 @@ enum coordinator_step coordinator_decide(const struct coordinator_facts *f)
     }
     if (f->excludes_quorum) {
         return COORDINATOR_ASK_QUORUM;
+    }
+    if (f->lacks_newest_data) {
+        return COORDINATOR_ASK_OLDER;
     }
     if (!f->is_marker_current) {
         return COORDINATOR_MARK;

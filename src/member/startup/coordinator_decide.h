@@ -31,11 +31,11 @@ enum coordinator_step {
     COORDINATOR_VERIFY,
     COORDINATOR_ASK_START,
     COORDINATOR_ASK_QUORUM,
+    COORDINATOR_ASK_OLDER,
     COORDINATOR_MARK,
     COORDINATOR_WAIT,
     COORDINATOR_RESOLVE, /* read the source as it is after the last write */
-    COORDINATOR_ASK_OLDER,
-    COORDINATOR_STAGE, /* choose the first revision, and build the member */
+    COORDINATOR_STAGE,   /* choose the first revision, and build the member */
     COORDINATOR_COMMIT,
 };
 

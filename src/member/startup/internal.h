@@ -51,8 +51,9 @@ struct startup_peer {
     struct restore_barrier_status status;
     struct restore_markers markers; /* from `status` */
     struct startup_live_peer live;
-    struct buf failure;        /* why it is unreachable or forbidden */
-    struct buf added_settings; /* `live` borrows it */
+    uint64_t unlinked_revision; /* of a running member that has lost its files; otherwise 0 */
+    struct buf failure;         /* why it is unreachable or forbidden */
+    struct buf added_settings;  /* `live` borrows it */
 };
 
 struct startup {

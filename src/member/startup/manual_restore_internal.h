@@ -28,9 +28,10 @@ struct manual_restore {
     struct buf refusal;        /* for COORDINATOR_REFUSE */
     struct buf backup_members; /* of the newest backup, if it was read */
     bool is_quorum_confirmed;
-    uint64_t silent_since_ms;  /* since then, it has waited for a silent or empty machine; or 0 */
-    char *file;                /* the database to restore, in the staging directory */
-    struct backup_point point; /* of `file`; it has a timeline only if it is from the backup */
+    uint64_t unlinked_revision; /* the highest of the peers, which forget it at their restart */
+    uint64_t silent_since_ms;   /* since then, it has waited for a silent or empty machine; or 0 */
+    char *file;                 /* the database to restore, in the staging directory */
+    struct backup_point point;  /* of `file`; it has a timeline only if it is from the backup */
     struct backup_timeline_info backup_end; /* the newest timeline, when `file` was read */
 };
 

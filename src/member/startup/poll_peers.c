@@ -176,7 +176,12 @@ static void on_status(void *arg, const struct net_response *a)
     if (!is_valid) {
         peer->status = (struct restore_barrier_status){0};
     }
-    if (peer->status.is_marked) {
+    if (peer->status.has_lost_files) { /* it does not serve, so it counts as silent */
+        peer->unlinked_revision = peer->status.position.revision;
+        peer->status = (struct restore_barrier_status){0};
+        peer->markers = (struct restore_markers){0};
+        buf_append_cstr(&peer->failure, "its data files were removed or replaced while it ran");
+    } else if (peer->status.is_marked) {
         peer->state = BARRIER_PEER_MARKED;
         buf_printf(&peer->failure, "waits for the restore %" PRIx64,
                    restore_markers_current(&peer->markers).cluster_id);

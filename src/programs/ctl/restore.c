@@ -327,6 +327,8 @@ static int source_open(struct restore *r)
                (err = disk->ops->open(disk, o->path, ENV_OPEN_READ, 0, &o->snapshot)) != 0) {
         err = pki_file_error(disk, "read", o->path, err, error);
         buf_append_cstr(&r->c->advice, "  For a point in the continuous backup, use --to.\n");
+    } else if (o->source == RESTORE_FROM_SNAPSHOT && stat.size == 0) {
+        return FAIL(r, "%s is empty or not a regular file. Save the snapshot to a file", o->path);
     }
     return ctl_pki_status(r->c, err != 0 ? err : key_load(r));
 }

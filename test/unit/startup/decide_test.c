@@ -341,6 +341,7 @@ static void the_coordinator_changes_nothing_unasked_and_commits_last(void **stat
         assert_int_equal(step == COORDINATOR_COMMIT, input == 0);
         assert_true(step < COORDINATOR_MARK ||
                     (f.is_verified && f.is_confirmed && !f.has_competitor && !f.excludes_quorum));
+        assert_true(step < COORDINATOR_MARK || !f.lacks_newest_data);
         assert_true(step < COORDINATOR_RESOLVE || f.are_all_marked);
     }
 }
