@@ -392,10 +392,11 @@ static void restore_clean_disk(struct run_slot *s)
     s->start_ns = 1;
 }
 
-/* The member has not noticed the corruption, but the operator's monitoring may. */
+/* The member has not noticed the corruption, but the operator's monitoring may. The final checks
+ * assume that all members stay up, so the operator begins no replacement during them. */
 static void maybe_detect(struct run *r, struct run_slot *s)
 {
-    if (can_spare_member(r) && run_chance(r, 3)) {
+    if (!r->is_quiet && can_spare_member(r) && run_chance(r, 3)) {
         slot_crash(s, false, 1);
         s->is_unstartable = true;
     }
