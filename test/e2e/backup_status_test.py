@@ -286,6 +286,19 @@ def test_a_slow_member_is_not_dialed_for_every_poll(t):
         until('the slow member counts as down', lambda: ('no-response', slow.name) in problems(c.members[0]))
 
 
+def test_a_report_from_before_the_command_is_not_evidence(t):
+    """A member relays its copies of the peers' reports. An old copy also hid the first upload of a new cluster."""
+    c, _ = cluster(t, interval_s=3600)
+    c.start()
+    c.ctl('backup', 'wait')
+    leader = c.leader()
+    time.sleep(2)  # the next command renews the access checks, so the one after it could reuse them
+    uploader = status(leader)[1]['shipper']
+    other = next(m for m in c.members if m is not leader and m.name != uploader)
+    other.kill()
+    assert problems(leader) == {('no-response', other.name)}
+
+
 def test_wait_does_not_wait_for_the_interval(t):
     c, url = cluster(t, interval_s=3600)
     c.start()

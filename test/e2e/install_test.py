@@ -4,7 +4,7 @@ import json
 
 from cairn_test import until
 from installed import Installed
-from operations import CLUSTER, DATA, covers, note_executed
+from operations import CLUSTER, DATA, covers
 
 JOIN = '--join=m1=10.0.0.1,m2=10.0.0.2,m3=10.0.0.3'
 FILES = 'find /etc/cairn /etc/default /etc/systemd/system /srv/backups -type f -exec md5sum {} + -o -print'
@@ -28,10 +28,7 @@ def test_seven_commands(t):
     assert sum(len(block.text.replace('\\\n', '').splitlines()) for block in (init, copy, install, install, bootstrap)) == 7
     out = r.start_all()
     assert 'is running, with the members' in out and 'It is empty' in out and 'change log    ok' in out, out
-    # A known problem (docs/reference/test-results.md): the status of a new cluster can briefly lack an uploader.
-    verify, = r.blocks(CLUSTER, 1, 'Verify')
-    until('the verification passes', lambda: r.admin(note_executed(verify).text, ok=False)[2] == 0,
-          details=lambda: r.admin(verify.text, ok=False))
+    r.run_all(r.blocks(CLUSTER, 1, 'Verify'))
     r.admin('cairnctl put /registry/one 1; cairnctl backup wait')
 
     pid = r.at('m3', 'systemctl show -P MainPID cairn')

@@ -189,7 +189,8 @@ int ctl_backup_poll(struct ctl_backup *b, bool with_revision, uint64_t requests)
     return rc;
 }
 
-/* A `backup check` may have stored its result just before this command began. */
+/* A member relays the last report that it has of each peer. The first upload or a `backup check`
+ * may have ended after that report, and just before this command began. */
 static bool is_outdated(const struct backup_report *r, uint64_t waited_ms)
 {
     return r->interval_ms != 0 &&

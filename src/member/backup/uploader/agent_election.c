@@ -132,12 +132,11 @@ size_t agent_election_reports(const struct agent_election *e, struct backup_repo
             continue; /* removed since the last poll */
         }
         if (p->has_state && backup_report_decode(buf_slice(&p->report), r) == 0) {
-            r->state.lag_ms = add_saturating(r->state.lag_ms, now_ms(e) - p->response_ms);
-            r->observed.lag_ms = add_saturating(r->observed.lag_ms, now_ms(e) - p->response_ms);
-            r->access_age_ms = add_saturating(r->access_age_ms, now_ms(e) - p->response_ms);
-            if (r->results_age_ms != 0) {
-                r->results_age_ms = add_saturating(r->results_age_ms, now_ms(e) - p->response_ms);
-            }
+            uint64_t age_ms = now_ms(e) - p->response_ms;
+            r->state.lag_ms = add_saturating(r->state.lag_ms, age_ms);
+            r->observed.lag_ms = add_saturating(r->observed.lag_ms, age_ms);
+            r->access_age_ms = add_saturating(r->access_age_ms, age_ms);
+            r->results_age_ms = add_saturating(r->results_age_ms, age_ms);
         } else {
             *r = (struct backup_report){.state.member_id = p->id};
             backup_report_add(r, p->missing_reason, SLICE_NULL);

@@ -46,7 +46,7 @@ void backup_monitor_report(const struct backup_monitor *m, struct backup_report 
     r->observed = backup_observer_result(&m->observer);
     r->access_age_ms = u64_max(m->probe.has_result ? now_ms - m->probe.result_ms : UINT64_MAX,
                                backup_observer_age_ms(&m->observer));
-    r->results_age_ms = r->state.has_point ? u64_max(1, now_ms - m->presence_check.results_ms) : 0;
+    r->results_age_ms = r->state.has_point ? now_ms - m->presence_check.results_ms : 0;
 }
 
 void backup_monitor_stop(struct backup_monitor *m)

@@ -112,11 +112,12 @@ struct backup_report {
     struct slice location;  /* the same with its parameters, for objstore_open; empty: unknown */
     uint64_t interval_ms;   /* --backup-interval; 0: no report was received */
     uint64_t access_age_ms; /* since its last completed access check began; UINT64_MAX: none yet */
-    uint64_t
-        results_age_ms; /* uploader: the same for its read of the verification records; else 0 */
-    int64_t base_s;     /* uploader: time of the newest base backup; 0: unknown */
-    int64_t oldest_s;   /* uploader: time of the oldest recovery point; 0: unknown */
-    uint64_t problems;  /* bit i: enum backup_cause_id i */
+    /* Since the member made this report. With a recovery point, since the uploader began its last
+     * completed read of the verification records. */
+    uint64_t results_age_ms;
+    int64_t base_s;    /* uploader: time of the newest base backup; 0: unknown */
+    int64_t oldest_s;  /* uploader: time of the oldest recovery point; 0: unknown */
+    uint64_t problems; /* bit i: enum backup_cause_id i */
     struct slice details[BACKUP_CAUSE_COUNT];
 };
 
