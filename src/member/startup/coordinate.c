@@ -235,33 +235,12 @@ static int cluster_derive(const struct manual_restore *m, struct restore_new_clu
     return err;
 }
 
-/* The fence restarts every member, and one that has lost its files has no old data to move aside. */
-static void last_copy_check(struct manual_restore *m)
-{
-    const struct startup *st = m->st;
-    uint64_t kept = u64_max((uint64_t)m->point.revision, (uint64_t)manual_backup_end(m).revision);
-    for (size_t i = 0; i < st->peer_count; i++) {
-        kept = u64_max(kept, st->peers[i].status.position.revision);
-        m->unlinked_revision = u64_max(m->unlinked_revision, st->peers[i].unlinked_revision);
-    }
-    if (m->unlinked_revision > kept) {
-        m->facts.lacks_newest_data = true;
-        manual_print(
-            m,
-            "Warning: revision %" PRIu64
-            " may exist only in running members whose data files were removed or replaced. A "
-            "restore restarts them, which can destroy it. To keep it, first run `cairnctl "
-            "snapshot save FILE` with all members in --endpoints, and restore that file.",
-            m->unlinked_revision);
-    }
-}
-
 static int verify(struct manual_restore *m)
 {
     m->facts.is_verified = true;
     int err = repository_read(m);
     err = err != 0 ? err : manual_source_verify(m);
-    last_copy_check(m); /* also after an error, because --from-disk fails on such a member */
+    manual_last_copy_check(m); /* also after an error: --from-disk fails on such a member */
     return err != 0 ? err : repository_write(m);
 }
 

@@ -72,6 +72,8 @@ void manual_reservation_release(const struct manual_restore *m);
 struct backup_timeline_info manual_backup_end(const struct manual_restore *m);
 /* Checks the source as far as that is possible while the old cluster runs, and prints it. */
 MUST_USE int manual_source_verify(struct manual_restore *m);
+/* Warns, and sets facts.lacks_newest_data, if only running members have the newest data. */
+void manual_last_copy_check(struct manual_restore *m);
 /* Makes m->file final. Prints any newer data, and sets facts.lacks_newest_data. */
 MUST_USE int manual_source_resolve(struct manual_restore *m);
 

@@ -290,6 +290,27 @@ static bool is_disk_newer(const struct manual_restore *m, const struct restore_p
     return at->revision + at->unapplied > (uint64_t)m->point.revision;
 }
 
+/* The fence restarts every member, and one that has lost its files has no old data to move aside. */
+void manual_last_copy_check(struct manual_restore *m)
+{
+    const struct startup *st = m->st;
+    uint64_t kept = u64_max((uint64_t)m->point.revision, (uint64_t)manual_backup_end(m).revision);
+    for (size_t i = 0; i < st->peer_count; i++) {
+        kept = u64_max(kept, st->peers[i].status.position.revision);
+        m->unlinked_revision = u64_max(m->unlinked_revision, st->peers[i].unlinked_revision);
+    }
+    if (m->unlinked_revision > kept) {
+        m->facts.lacks_newest_data = true;
+        manual_print(
+            m,
+            "Warning: revision %" PRIu64
+            " may exist only in running members whose data files were removed or replaced. A "
+            "restore restarts them, which can destroy it. To keep it, first run `cairnctl "
+            "snapshot save FILE` with all members in --endpoints, and restore that file.",
+            m->unlinked_revision);
+    }
+}
+
 static void newer_data_report(struct manual_restore *m)
 {
     int64_t backed_up = manual_backup_end(m).revision;
