@@ -299,6 +299,22 @@ def test_a_report_from_before_the_command_is_not_evidence(t):
     assert problems(leader) == {('no-response', other.name)}
 
 
+def test_a_change_of_uploader_is_not_an_alarm(t):
+    c, _ = cluster(t, interval_s=3600)
+    c.start()
+    c.ctl('backup', 'wait')
+    for restarts_all in (False, True) * 2:
+        name = status(c.members[0])[1]['shipper']
+        members = [m for m in c.members if restarts_all or m.name == name]
+        for m in members:
+            m.stop()
+        for m in members:
+            m.start()
+        c.wait()
+        rc, report = status(members[0])
+        assert rc == 0, report
+
+
 def test_wait_does_not_wait_for_the_interval(t):
     c, url = cluster(t, interval_s=3600)
     c.start()

@@ -48,7 +48,7 @@ void ctl_backup_destroy(struct ctl_backup *b);
  * `requests` is a mask of enum backup_request. */
 MUST_USE int ctl_backup_poll(struct ctl_backup *b, bool with_revision, uint64_t requests);
 /* Makes every member check its access to the repository, and polls until all results are in. That
- * takes milliseconds, or up to 15 s if the repository hangs. */
+ * takes milliseconds, up to 5 s while the uploader changes, or up to 15 s if the repository hangs. */
 MUST_USE int ctl_backup_check_access(struct ctl_backup *b);
 /* Requests uploads until the repository has `revision` and everything else written before the call.
  * Fails after `max_ms`. */

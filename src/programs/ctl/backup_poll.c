@@ -9,7 +9,8 @@
 
 enum {
     POLL_MS = 120,
-    FRESH_MS = 1500, /* members reuse an access check that is less than 1 s old */
+    FRESH_MS = 1500,  /* members reuse an access check that is less than 1 s old */
+    SETTLE_MS = 5000, /* members elect an uploader every 2 s, and then find its recovery point */
     ACCESS_WAIT_MS = 15000,
 };
 
@@ -197,6 +198,18 @@ static bool is_outdated(const struct backup_report *r, uint64_t waited_ms)
            (r->access_age_ms > waited_ms + FRESH_MS || r->results_age_ms > waited_ms);
 }
 
+/* Returns true if the members may be about to elect an uploader or to find its next recovery point,
+ * as after a restart. */
+static bool is_settling(const struct backup_status *s)
+{
+    bool has_candidate = false;
+    for (size_t i = 0; i < s->report_count; i++) {
+        has_candidate |= s->reports[i].state.is_eligible && !s->reports[i].state.is_failing;
+    }
+    bool is_late = s->count > 0 && s->findings[0].id == BACKUP_CAUSE_LOG_LATE;
+    return has_candidate && (s->uploader == NULL || !s->uploader->state.has_point || is_late);
+}
+
 /* Waits for a member that is known to fail only as long as a healthy check takes. */
 static bool has_results(const struct backup_status *s, uint64_t waited_ms)
 {
@@ -207,8 +220,7 @@ static bool has_results(const struct backup_status *s, uint64_t waited_ms)
             return false;
         }
     }
-    /* The members may be about to find the next recovery point. */
-    return s->count == 0 || s->findings[0].id != BACKUP_CAUSE_LOG_LATE || waited_ms > FRESH_MS;
+    return !is_settling(s) || waited_ms > SETTLE_MS;
 }
 
 static void add_timeouts(struct ctl_backup *b, uint64_t waited_ms)
