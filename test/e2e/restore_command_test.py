@@ -105,11 +105,20 @@ def test_mistakes(t):
 
 
 @pytest.mark.nightly
-def test_running_members_hold_the_last_copy(t):
-    r, warning = started(t), 'may exist only in running members whose data files were removed'
+def without_backup(r):
     for name in r.members:
         r.at(name, 'sed -i /BACKUP/d /etc/default/cairn; systemctl restart cairn')
     r.wait_healthy()
+    return r
+
+
+def remove_files(r, name):
+    r.at(name, f'rm -r {DATA}')
+    until('the loss is detected', lambda: 'data files lost' in r.at(name, 'systemctl show -P StatusText cairn')[0])
+
+
+def test_running_members_hold_the_last_copy(t):
+    r, warning = without_backup(started(t)), 'may exist only in running members whose data files were removed'
 
     def write_and_remove_files():
         r.admin('cairnctl put k last')
@@ -117,8 +126,7 @@ def test_running_members_hold_the_last_copy(t):
         revision = r.revision()
         for name in r.members:
             assert warning not in r.at('m1', 'cairnctl restore --dry-run snapshot.db')[0]
-            r.at(name, f'rm -r {DATA}')
-            until('the loss is detected', lambda: 'data files lost' in r.at(name, 'systemctl show -P StatusText cairn')[0])
+            remove_files(r, name)
         return revision
 
     revision = write_and_remove_files()
@@ -128,12 +136,28 @@ def test_running_members_hold_the_last_copy(t):
     assert warning in r.at('m1', 'cairnctl restore --from-disk', ok=False)[0]
     assert [r.at(name, 'systemctl show -P MainPID cairn') for name in r.members] == before
     r.admin('cairnctl snapshot save rescued.db')
-    assert warning not in r.restore('cairnctl restore rescued.db') and value(r) == 'last'
+    assert warning not in r.restore('cairnctl restore rescued.db', rejoin_flags=' --allow-older') and value(r) == 'last'
 
     # After the restart of the members, only the command knows the revisions that clients have seen.
     revision = write_and_remove_files()
-    r.restore('cairnctl restore --allow-older snapshot.db')
+    r.restore('cairnctl restore --allow-older snapshot.db', rejoin_flags=' <<< yes')
     assert value(r) == 'old' and r.revision() > revision
+
+
+def test_files_are_removed_while_the_restore_waits(t):
+    r = without_backup(started(t))
+    run = Background(r, 'm1', 'cairnctl restore snapshot.db')
+    rejoin = run.expect('Run on each: (.*)\n')[1]
+    until('m2 and m3 take a write', lambda: r.admin('cairnctl --endpoints=https://10.0.0.2:2379 put k last', ok=False)[2] == 0)
+    for name in ('m2', 'm3'):
+        remove_files(r, name)
+        pid = r.at(name, 'systemctl show -P MainPID cairn')
+        fails(r, name, f'{rejoin} < /dev/null', '--allow-older')
+        assert r.at(name, 'systemctl show -P MainPID cairn') == pid
+    run.kill()
+    r.admin('cairnctl snapshot save rescued.db')
+    r.restore('cairnctl restore rescued.db', rejoin_flags=' --allow-older')
+    assert value(r) == 'last'
 
 
 @pytest.mark.nightly

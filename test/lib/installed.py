@@ -43,11 +43,11 @@ class Installed(Run):
         super().__init__(t, setup, names=names, has_systemd=True)
         self.install_programs()
 
-    def restore(self, command, rejoining=('m2', 'm3')):
+    def restore(self, command, rejoining=('m2', 'm3'), rejoin_flags=''):
         """Runs a command or block on m1, and the command that it prints on `rejoining`. Returns its output."""
         run = Background(self, 'm1', command if isinstance(command, str) else note_executed(command).text)
         for name in rejoining:
-            self.at(name, run.expect(f'Waiting for .*{name}.* Run on each: (.*)\n')[1])
+            self.at(name, run.expect(f'Waiting for .*{name}.* Run on each: (.*)\n')[1] + rejoin_flags)
         print(output := run.wait())
         assert '--without is not' not in output
         return output

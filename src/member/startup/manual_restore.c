@@ -160,11 +160,32 @@ int manual_marker_save(struct manual_restore *m)
     return restore_markers_save(&m->st->staging, &m->st->markers, m->st->error);
 }
 
+/* Asks before a restart of a member that has lost its files, unless the command has already checked
+ * that revision. The files may have been lost since it began, and `rejoin` knows no source. */
+static int restart_confirm(struct manual_restore *m)
+{
+    uint64_t revision = m->st->peers[0].unlinked_revision;
+    if (revision <= m->unlinked_revision) {
+        return 0;
+    }
+    m->unlinked_revision = revision;
+    manual_print(m,
+                 "Warning: the data files of this machine's member were removed or replaced. A "
+                 "restart destroys its open copy of revision %" PRIu64
+                 ". To keep it, first run `cairnctl snapshot save FILE` with all members in "
+                 "--endpoints, and start the restore again with that file.",
+                 revision);
+    return m->options->confirm(m->st->options.arg, RESTORE_ASK_DISCARD, m->st->error);
+}
+
 int manual_restart(struct manual_restore *m)
 {
-    bool is_due = !m->has_restarted;
+    if (m->has_restarted) {
+        return 0;
+    }
     m->has_restarted = true;
-    return is_due ? m->options->restart(m->st->options.arg, m->st->error) : 0;
+    int err = restart_confirm(m);
+    return err != 0 ? err : m->options->restart(m->st->options.arg, m->st->error);
 }
 
 static int space_require(const struct startup *st, const char *dir, uint64_t bytes)
@@ -525,6 +546,7 @@ static int rejoin(struct manual_restore *m, uint64_t cluster_id)
     }
     m->marker = restore_marker_make(cluster_id, peer->name);
     err = quorum_check(m, peer);
+    err = err != 0 ? err : restart_confirm(m); /* before the marker, so that a no changes nothing */
     err = err != 0 ? err : rejoin_mark(m, peer);
     if (err == 0 && self->state != BARRIER_PEER_MARKED &&
         self->status.position.cluster_id != cluster_id) {

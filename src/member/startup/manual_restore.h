@@ -19,8 +19,9 @@ enum restore_source { RESTORE_FROM_SNAPSHOT, RESTORE_FROM_BACKUP, RESTORE_FROM_D
 
 enum restore_question {
     RESTORE_ASK_START,
-    RESTORE_ASK_QUORUM, /* the excluded machines could run the old cluster */
-    RESTORE_ASK_OLDER,  /* the source is not the newest data */
+    RESTORE_ASK_QUORUM,  /* the excluded machines could run the old cluster */
+    RESTORE_ASK_OLDER,   /* the source is not the newest data */
+    RESTORE_ASK_DISCARD, /* this machine's member has its data only in open files */
     RESTORE_QUESTIONS,
 };
 
@@ -32,6 +33,8 @@ struct manual_restore_options {
     uint64_t wait_ms; /* limit of each wait for other machines */
     /* Restarts this machine's server, or starts it. Need not wait for it. */
     int (*restart)(void *arg, struct buf *error);
+    /* Asks whether to continue, after the facts were printed. Returns 0 for yes. */
+    int (*confirm)(void *arg, enum restore_question question, struct buf *error);
 
     /* Only for manual_restore_run. */
     enum restore_source source;
@@ -43,8 +46,6 @@ struct manual_restore_options {
     uint64_t request_hash;     /* equal for a repeated command, and only for that */
     bool skips_hash_check, is_dry_run;
     offline_clone_fn *clone; /* may be NULL */
-    /* Asks whether to continue, after the facts were printed. Returns 0 for yes. */
-    int (*confirm)(void *arg, enum restore_question question, struct buf *error);
 };
 
 /* Coordinates a restore, until all machines vote in the new cluster. */

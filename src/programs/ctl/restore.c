@@ -31,7 +31,12 @@ enum { ANSWER_BYTES_MAX = 256 };
     {"wait", 0, CLI_DURATION, "1h", "how long to wait for the other machines"}
 /* clang-format on */
 
-const struct cli_flag ctl_rejoin_flags[] = {SHARED_FLAGS, {.name = NULL}};
+const struct cli_flag ctl_rejoin_flags[] = {
+    {"allow-older", 0, CLI_BOOL, NULL,
+     "do not ask if this member's data files were removed while it ran"},
+    SHARED_FLAGS,
+    {.name = NULL},
+};
 const struct cli_flag ctl_restore_flags[] = {
     {"allow-older", 0, CLI_BOOL, NULL, "do not ask if another disk or the backup has newer data"},
     {"allow-plaintext", 0, CLI_BOOL, NULL, "accept backup objects that are not encrypted"},
@@ -135,7 +140,8 @@ static int confirm(void *arg, enum restore_question question, struct buf *error)
     } questions[RESTORE_QUESTIONS] = {
         [RESTORE_ASK_START] = {"Continue?", "yes"},
         [RESTORE_ASK_QUORUM] = {"Are they off, and will they stay off?", "excluded-are-off"},
-        [RESTORE_ASK_OLDER] = {"Continue with the older data?", "allow-older"}};
+        [RESTORE_ASK_OLDER] = {"Continue with the older data?", "allow-older"},
+        [RESTORE_ASK_DISCARD] = {"Is it saved, or no longer needed?", "allow-older"}};
     struct restore *r = arg;
     if (cli_bool(r->c->cli, questions[question].flag)) {
         return 0;
