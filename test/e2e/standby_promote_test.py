@@ -240,7 +240,8 @@ def test_full_disk(t):
     s.start().ctl('standby', 'reseed')
     t.run(['sh', '-c', f'cat /dev/zero > {s.data_dir / s.old_directories()[0]}/filler'], ok=False)
     source.caller().fill(b'/big/', 3000, b'v' * 5000)
-    until('it has stopped fetching', lambda: source.ctl('put', 'a', '1') and 'its disk is full' in s.status()['problem'])
+    # The text depends on whether a write or the periodic check finds the full disk first.
+    until('it has stopped fetching', lambda: source.ctl('put', 'a', '1') and ' is full' in s.status()['problem'], details=s.status)
     source.members[0].kill()
     s.ctl('standby', 'promote', '--force', '--yes')
     s.ctl('put', 'a', 'promoted')

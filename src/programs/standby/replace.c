@@ -11,10 +11,12 @@
 #include "backup/repository/timeline.h"
 #include "base/error_text.h"
 #include "base/log.h"
+#include "core/conditions.h"
 #include "core/db_access.h"
 #include "standby/internal.h"
 
 enum { TOKEN_BYTES = 16, QUIET_MS = 5000, STALL_MS = 15000, RESEED_RETRY_MS = 10000 };
+enum { SPACE_RETRY_MS = 5000 }; /* the member retries a write that found no space every second */
 enum { RESEED = 1 << REPLACE_RESEED, PLANNED = 1 << REPLACE_PLANNED, FORCED = 1 << REPLACE_FORCED };
 
 /* A running member ignores --initial-cluster, so that may be out of date. */
@@ -84,12 +86,19 @@ static int prune_run(struct standby *s, struct buf *error)
     return standby_switch_make_room(s->env->disk, s->data_dir, error);
 }
 
-/* A proposal that has timed out may still be applied, so the log must be applied too. */
+/* A proposal that has timed out may still be applied, so the log must be applied too. After pruning,
+ * the member rejects requests until it has noticed the free space. */
 static bool is_drained(struct standby *s)
 {
-    struct core_log_positions log = core_log_positions(driver_core(s->driver));
-    if (env_mono_ms(s->env) - s->replace.stage_ms >= STALL_MS) {
+    struct core *core = driver_core(s->driver);
+    struct core_log_positions log = core_log_positions(core);
+    uint64_t waited_ms = env_mono_ms(s->env) - s->replace.stage_ms;
+    if (waited_ms >= STALL_MS) {
         fail(s, "", "the standby cannot store its last revisions. Run `cairnctl doctor`");
+    }
+    if (waited_ms < SPACE_RETRY_MS &&
+        (core_is_short_of_space(core) || core_is_commit_blocked(core))) {
+        return false;
     }
     return s->follow.entry_count == 0 && s->users.stage <= USERS_CHECKING &&
            log.applied == log.last;
