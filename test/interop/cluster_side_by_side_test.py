@@ -50,7 +50,7 @@ class ClusterSide(side_by_side.Side):
 
     def mask(self, text):
         for value, name in self.names.items():
-            text = text.replace(value, name)
+            text = re.sub(rf'(?<!\d){value}(?!\d)', name, text)  # a hash can contain the digits of a port
         text = INITIAL_CLUSTER.sub(lambda m: ','.join(sorted(m.group(0).split(','))), text)
         text = re.sub(' +ID', ' ID', super().mask(text))  # short IDs are padded with spaces
         return '\n'.join(sorted(text.split('\n')))
