@@ -16,7 +16,7 @@ import urllib.request
 
 import pytest
 
-from backups import Writer, cluster, newest
+from backups import Writer, cluster, newest, uploader
 from cairn_test import HANG_S, until
 from cluster import Cluster, Member
 from tiny_s3 import KEYS, TinyS3
@@ -293,8 +293,9 @@ def test_a_report_from_before_the_command_is_not_evidence(t):
     c.ctl('backup', 'wait')
     leader = c.leader()
     time.sleep(2)  # the next command renews the access checks, so the one after it could reuse them
-    uploader = status(leader)[1]['shipper']
-    other = next(m for m in c.members if m is not leader and m.name != uploader)
+    status(leader)
+    busy = (leader, uploader(c))
+    other = next(m for m in c.members if m not in busy)
     other.kill()
     assert problems(leader) == {('no-response', other.name)}
 
@@ -304,8 +305,7 @@ def test_a_change_of_uploader_is_not_an_alarm(t):
     c.start()
     c.ctl('backup', 'wait')
     for restarts_all in (False, True) * 2:
-        name = status(c.members[0])[1]['shipper']
-        members = [m for m in c.members if restarts_all or m.name == name]
+        members = c.members if restarts_all else [uploader(c)]
         for m in members:
             m.stop()
         for m in members:

@@ -104,7 +104,6 @@ def test_mistakes(t):
     excluded_machines_return(r)
 
 
-@pytest.mark.nightly
 def without_backup(r):
     for name in r.members:
         r.at(name, 'sed -i /BACKUP/d /etc/default/cairn; systemctl restart cairn')
@@ -117,6 +116,7 @@ def remove_files(r, name):
     until('the loss is detected', lambda: 'data files lost' in r.at(name, 'systemctl show -P StatusText cairn')[0])
 
 
+@pytest.mark.nightly
 def test_running_members_hold_the_last_copy(t):
     r, warning = without_backup(started(t)), 'may exist only in running members whose data files were removed'
 

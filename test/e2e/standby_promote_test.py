@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests the promotion and the reseed of a standby, with Cairn as the source."""
+import re
 import shutil
 import signal
 import subprocess
@@ -241,7 +242,8 @@ def test_full_disk(t):
     t.run(['sh', '-c', f'cat /dev/zero > {s.data_dir / s.old_directories()[0]}/filler'], ok=False)
     source.caller().fill(b'/big/', 3000, b'v' * 5000)
     # The text depends on whether a write or the periodic check finds the full disk first.
-    until('it has stopped fetching', lambda: source.ctl('put', 'a', '1') and ' is full' in s.status()['problem'], details=s.status)
+    is_full = re.compile('its disk is full|the disk of this member is full').search
+    until('it has stopped fetching', lambda: source.ctl('put', 'a', '1') and is_full(s.status()['problem']), details=s.status)
     source.members[0].kill()
     s.ctl('standby', 'promote', '--force', '--yes')
     s.ctl('put', 'a', 'promoted')

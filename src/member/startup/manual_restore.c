@@ -78,6 +78,7 @@ int manual_poll(struct manual_restore *m)
         startup_poll_peers(st);
         for (size_t i = 0; err == 0 && i < st->peer_count; i++) {
             const struct restore_barrier_status *s = &st->peers[i].status;
+            m->unlinked_revision = u64_max(m->unlinked_revision, st->peers[i].unlinked_revision);
             err = machines_add(st, s->plan.members);
             err = err != 0 ? err : machines_add(st, s->voters);
             err = err != 0 ? err : machines_add(st, s->learners);
@@ -160,21 +161,26 @@ int manual_marker_save(struct manual_restore *m)
     return restore_markers_save(&m->st->staging, &m->st->markers, m->st->error);
 }
 
+void manual_last_copy_warn(const struct manual_restore *m, uint64_t revision)
+{
+    manual_print(m,
+                 "Warning: revision %" PRIu64
+                 " may exist only in running members whose data files were removed or replaced. A "
+                 "restore restarts them, which can destroy it. To keep it, first run `cairnctl "
+                 "snapshot save FILE` with all members in --endpoints, and restore that file.",
+                 revision);
+}
+
 /* Asks before a restart of a member that has lost its files, unless the command has already checked
  * that revision. The files may have been lost since it began, and `rejoin` knows no source. */
 static int restart_confirm(struct manual_restore *m)
 {
     uint64_t revision = m->st->peers[0].unlinked_revision;
-    if (revision <= m->unlinked_revision) {
+    if (revision <= m->checked_unlinked_revision) {
         return 0;
     }
-    m->unlinked_revision = revision;
-    manual_print(m,
-                 "Warning: the data files of this machine's member were removed or replaced. A "
-                 "restart destroys its open copy of revision %" PRIu64
-                 ". To keep it, first run `cairnctl snapshot save FILE` with all members in "
-                 "--endpoints, and start the restore again with that file.",
-                 revision);
+    m->checked_unlinked_revision = revision;
+    manual_last_copy_warn(m, revision);
     return m->options->confirm(m->st->options.arg, RESTORE_ASK_DISCARD, m->st->error);
 }
 

@@ -22,16 +22,17 @@ struct manual_restore {
     struct buf printed;   /* the last reason for waiting */
     uint64_t wait_end_ms; /* 0: it does not wait */
     bool has_restarted;
+    uint64_t unlinked_revision;         /* the highest that any poll has seen; a restart loses it */
+    uint64_t checked_unlinked_revision; /* up to this one, the loss needs no further question */
 
     /* Only on the coordinator. */
     struct coordinator_facts facts;
     struct buf refusal;        /* for COORDINATOR_REFUSE */
     struct buf backup_members; /* of the newest backup, if it was read */
     bool is_quorum_confirmed;
-    uint64_t unlinked_revision; /* the highest of the peers, which forget it at their restart */
-    uint64_t silent_since_ms;   /* since then, it has waited for a silent or empty machine; or 0 */
-    char *file;                 /* the database to restore, in the staging directory */
-    struct backup_point point;  /* of `file`; it has a timeline only if it is from the backup */
+    uint64_t silent_since_ms;  /* since then, it has waited for a silent or empty machine; or 0 */
+    char *file;                /* the database to restore, in the staging directory */
+    struct backup_point point; /* of `file`; it has a timeline only if it is from the backup */
     struct backup_timeline_info backup_end; /* the newest timeline, when `file` was read */
 };
 
@@ -53,6 +54,8 @@ bool manual_is_marked(const struct manual_restore *m, const struct startup_peer 
 bool manual_is_undecided(const struct manual_restore *m);
 /* Writes m->marker. */
 MUST_USE int manual_marker_save(struct manual_restore *m);
+/* Warns that only members with removed data files may hold `revision`, and advises how to save it. */
+void manual_last_copy_warn(const struct manual_restore *m, uint64_t revision);
 /* Restarts this machine's server, at most once. */
 MUST_USE int manual_restart(struct manual_restore *m);
 /* Prints st->reason if it has changed, clears it, and pauses. Fails when the wait must end. */

@@ -297,17 +297,11 @@ void manual_last_copy_check(struct manual_restore *m)
     uint64_t kept = u64_max((uint64_t)m->point.revision, (uint64_t)manual_backup_end(m).revision);
     for (size_t i = 0; i < st->peer_count; i++) {
         kept = u64_max(kept, st->peers[i].status.position.revision);
-        m->unlinked_revision = u64_max(m->unlinked_revision, st->peers[i].unlinked_revision);
     }
+    m->checked_unlinked_revision = m->unlinked_revision;
     if (m->unlinked_revision > kept) {
         m->facts.lacks_newest_data = true;
-        manual_print(
-            m,
-            "Warning: revision %" PRIu64
-            " may exist only in running members whose data files were removed or replaced. A "
-            "restore restarts them, which can destroy it. To keep it, first run `cairnctl "
-            "snapshot save FILE` with all members in --endpoints, and restore that file.",
-            m->unlinked_revision);
+        manual_last_copy_warn(m, m->unlinked_revision);
     }
 }
 

@@ -96,7 +96,8 @@ static bool is_drained(struct standby *s)
     if (waited_ms >= STALL_MS) {
         fail(s, "", "the standby cannot store its last revisions. Run `cairnctl doctor`");
     }
-    if (waited_ms < SPACE_RETRY_MS &&
+    bool has_pruned = s->replace.kind != REPLACE_RESEED;
+    if (has_pruned && waited_ms < SPACE_RETRY_MS &&
         (core_is_short_of_space(core) || core_is_commit_blocked(core))) {
         return false;
     }
