@@ -29,7 +29,9 @@ WERROR = $(if $(CI),true,false)
 SETUP = meson setup -Dwerror=$(WERROR)
 # $(call set_option,NAME,JSON_VALUE,VALUE) reconfigures $(BUILD) unless the option has that value.
 has_option = grep -qF '"name": "$(1)", "value": $(2),' $(BUILD)/meson-info/intro-buildoptions.json
-set_option = $(call has_option,$(1),$(2)) || meson configure $(BUILD) -D$(1)=$(or $(3),$(2))
+# A directory from an older checkout may not know the option yet.
+learn_option = grep -qF '"name": "$(1)",' $(BUILD)/meson-info/intro-buildoptions.json || ninja -C $(BUILD) build.ninja
+set_option = $(call has_option,$(1),$(2)) || { $(call learn_option,$(1)) && meson configure $(BUILD) -D$(1)=$(or $(3),$(2)); }
 # A first `make run`, `make test` or `make cluster` compiles with -O1, which is much faster. Other targets raise that to -O2.
 ifeq ($(CI)$(MESON_OPTS)$(filter-out run test cluster,$(or $(MAKECMDGOALS),all)),)
 export QUICK_BUILD = -Doptimization=1
@@ -117,7 +119,7 @@ interop: all
 	@tools/run_tests.py --build $(BUILD) --only interop
 
 ## conformance    run etcd's own e2e, common and robustness suites against the programs (needs Go; ARGS="TestCtlV3.*", --etcd)
-conformance: programs
+conformance: with-tests programs
 	@tools/deps.sh test
 	@test/conformance/run.py --build $(BUILD) $(ARGS)
 
@@ -167,24 +169,30 @@ sim-mutants: all
 sim-asan: all build-asan/build.ninja
 	@ninja -C build-asan -j $(JOBS) sim/simulator && tools/sim_determinism.py --build $(BUILD)
 
-## chaos          inject faults into a real cluster and check its history (needs root and Go): make chaos SEED=7 SECS=600 [MEMBERS=5] [ETCD_MEMBERS=1]
-.PHONY: chaos
-chaos: programs
-	@tools/deps.sh chaos
-	@go -C test/chaos build -o $(abspath $(BUILD))/chaos/chaos .
-	@$(if $(ETCD_MEMBERS),go -C test/interop/etcd-3.7 build -o $(abspath $(BUILD))/chaos/etcd go.etcd.io/etcd/server/v3)
-	@exec $(BUILD)/chaos/chaos -bin $(BUILD)/bin -etcd $(BUILD)/chaos/etcd -out $(BUILD)/chaos/$(SEED)-$$(date +%Y%m%d-%H%M%S) \
-	  -seed $(SEED) -duration $(SECS)s -members $(or $(MEMBERS),3) -etcd-members $(or $(ETCD_MEMBERS),0) -self-test $(ARGS)
+## chaos          inject faults into a cluster of the static release programs (needs root and Go): make chaos SEED=7 SECS=600 [MEMBERS=5] [ETCD_MEMBERS=1]
+.PHONY: chaos chaos-production chaos-dynamic chaos-asan chaos-driver
+run_chaos = exec $(BUILD)/chaos/chaos -etcd $(BUILD)/chaos/etcd -out $(BUILD)/chaos/$(SEED)-$$(date +%Y%m%d-%H%M%S) \
+  -seed $(SEED) -duration $(SECS)s -members $(or $(MEMBERS),3) -etcd-members $(or $(ETCD_MEMBERS),0) -self-test
+chaos: dist chaos-driver
+	@$(run_chaos) -bin build-static/bin $(ARGS)
 
 ## chaos-production run chaos for 30 minutes with everything on: --join, DNS, PKI, S3, a standby, a memory limit, `cairnctl restore`
-.PHONY: chaos-production chaos-asan
 chaos-production:
 	@$(MAKE) --no-print-directory chaos SECS=$(if $(filter file,$(origin SECS)),1800,$(SECS)) ARGS="-production $(ARGS)"
 
 ## chaos-asan     run the same for 10 minutes under ASan and UBSan, without the memory limit
-chaos-asan: build-asan/build.ninja
+chaos-asan: build-asan/build.ninja chaos-driver
 	@ninja -C build-asan -j $(JOBS) $(addprefix bin/,cairn cairnctl cairnutl)
-	@$(MAKE) --no-print-directory chaos ARGS="-production -sanitized -bin build-asan/bin $(ARGS)"
+	@$(run_chaos) -bin build-asan/bin -production -sanitized $(ARGS)
+
+## chaos-dynamic  run chaos on build/bin, which adds the faults that need a preloaded library: wrong clocks and slow syncs
+chaos-dynamic: programs chaos-driver
+	@$(run_chaos) -bin $(BUILD)/bin $(ARGS)
+
+chaos-driver:
+	@tools/deps.sh chaos
+	@go -C test/chaos build -o $(abspath $(BUILD))/chaos/chaos .
+	@$(if $(ETCD_MEMBERS),go -C test/interop/etcd-3.7 build -o $(abspath $(BUILD))/chaos/etcd go.etcd.io/etcd/server/v3)
 
 ## corruption     inject 5,000 random database corruptions while peers lag; check for wrong data and divergence (ARGS="500 7": count, first seed)
 corruption: all
@@ -341,18 +349,20 @@ release:
 
 # The tests are left out at first, so that the programs need none of their dependencies.
 $(BUILD)/build.ninja: | program-deps
-	@$(SETUP) $(BUILD) --prefix $(PREFIX) -Dtests=$(HAS_TESTS) $(QUICK_BUILD) $(MESON_OPTS)
+	@$(SETUP) $(BUILD) --prefix $(PREFIX) -Dtests=$(HAS_TESTS) -Dfailpoints=$(HAS_TESTS) $(QUICK_BUILD) $(MESON_OPTS)
 
 HAS_TESTS = false
 with-tests: HAS_TESTS = true
 with-tests: deps $(BUILD)/build.ninja
 	@$(optimize)
 	@$(call set_option,tests,true)
+	@$(call set_option,failpoints,true)
 	@$(if $(CI),$(call set_option,werror,true))
 
 .PHONY: installed-programs
 installed-programs:
 	@$(optimize)
+	@$(call set_option,failpoints,false)
 	@$(call set_option,prefix,"$(PREFIX)",$(PREFIX))
 	@$(call set_option,etcd_names,$(if $(filter no,$(ETCD_NAMES)),false,true))
 	@ninja -C $(BUILD) -j $(JOBS) installed
@@ -371,10 +381,10 @@ reference-programs:
 	@python3 test/interop/reference.py --build $(BUILD) 3.7
 
 build-asan/build.ninja: | deps
-	@$(SETUP) build-asan -Db_sanitize=address,undefined -Db_lundef=false
+	@$(SETUP) build-asan -Dfailpoints=true -Db_sanitize=address,undefined -Db_lundef=false
 
 build-tsan/build.ninja: | deps
-	@$(SETUP) build-tsan -Doptimization=1 -Db_sanitize=thread -Db_lundef=false
+	@$(SETUP) build-tsan -Dfailpoints=true -Doptimization=1 -Db_sanitize=thread -Db_lundef=false
 
 asan-programs: build-asan/build.ninja
 	@ninja -C build-asan -j $(JOBS)

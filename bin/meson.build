@@ -1,6 +1,7 @@
 # Builds the programs in build/bin/, each with a symbolic link under etcd's name.
 cairn_exe = executable('cairn', '../src/programs/main/server_main.c', '../src/programs/main/command_line_hints.c',
   '../src/programs/main/backup_verify_main.c',
+  c_args: get_option('failpoints') ? ['-DCAIRN_FAILPOINTS'] : [],
   dependencies: [proxy_cmd_dep, server_dep], link_args: server_link_args, install: true)
 cairnctl_exe = executable('cairnctl', '../src/programs/main/ctl_main.c', dependencies: ctl_dep, install: true)
 cairnutl_exe = executable('cairnutl', '../src/programs/main/utl_main.c', dependencies: utl_dep, install: true)

@@ -82,7 +82,7 @@ var faultKinds = []*faultKind{
 	{name: "clock-start-behind", scope: scopeAny, claims: claimProcess | claimClock, awaitsRestore: true,
 		inject: injectStartInThePast, probe: probeShims, unsuitable: needsAllClocks},
 	{name: "clock-skew", scope: scopeAny, claims: claimClock, inject: injectClockSkew, probe: probeShims,
-		unsuitable: needsBackup},
+		unsuitable: needsPreload},
 	{name: "disk-slow", scope: scopeAny, inject: injectSlowDisk, probe: probeShims, unsuitable: needsPreload},
 	{name: "packet-loss", scope: scopeAny, inject: injectPacketLoss, probe: probeFirewall},
 	{name: "link-slow", scope: scopeMinority, inject: injectSlowLink},
@@ -121,6 +121,9 @@ func needsPreload(cfg *config) string {
 	if !cfg.hasCairn() {
 		return "etcd is a Go program and bypasses the preloaded library"
 	}
+	if isStatic(cfg.program("cairn")) {
+		return "a static program cannot preload a library; `make chaos-dynamic` injects this fault"
+	}
 	return ""
 }
 
@@ -143,7 +146,7 @@ func needsAllClocks(cfg *config) string {
 	if cfg.etcdMembers > 0 {
 		return "the clock of an etcd member cannot be moved"
 	}
-	return needsBackup(cfg)
+	return needsPreload(cfg)
 }
 
 func faultNames() (names []string) {

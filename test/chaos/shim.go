@@ -1,6 +1,7 @@
 package main
 
 import (
+	"debug/elf"
 	_ "embed"
 	"errors"
 	"os"
@@ -29,6 +30,16 @@ func (c *shim) setClock(offset time.Duration) { c.offsetNanos.Store(int64(offset
 func resetClock(m *member) error {
 	m.shim.setClock(0)
 	return nil
+}
+
+// isStatic reports whether the program is known to run without the dynamic loader.
+func isStatic(program string) bool {
+	f, err := elf.Open(program)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return f.Section(".interp") == nil
 }
 
 func compileShim() error {
@@ -62,7 +73,7 @@ func newShim(name string) (*shim, []string, error) {
 func probeShims(c *cluster) error {
 	for _, m := range c.members {
 		if m.shim != nil && m.shim.reads.Load() == 0 {
-			return errors.New("the server ignores the preloaded clock library; it may be linked statically")
+			return errors.New("the server ignores the preloaded clock library")
 		}
 	}
 	return nil

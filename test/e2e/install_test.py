@@ -26,6 +26,8 @@ def test_seven_commands(t):
     init, = r.blocks(CLUSTER, 1, 'Create the certificates')
     copy, install, bootstrap = r.blocks(CLUSTER, 3, 'Install the members')
     assert sum(len(block.text.replace('\\\n', '').splitlines()) for block in (init, copy, install, install, bootstrap)) == 7
+    assert b'GOFAIL_' in t.bin('cairn').read_bytes()
+    assert r.at('m1', 'grep -c GOFAIL_ /usr/bin/cairn', ok=False)[0] == '0\n', 'the installed server has failpoints'
     out = r.start_all()
     assert 'is running, with the members' in out and 'It is empty' in out and 'change log    ok' in out, out
     r.run_all(r.blocks(CLUSTER, 1, 'Verify'))

@@ -117,6 +117,7 @@ def test_dist_and_image(t):
         headers = t.run(['readelf', '-lW', str(tree / program)])[0]
         assert 'INTERP' not in headers, f'{program} is not statically linked'
         built_programs[program] = (tree / program).read_bytes()
+        assert b'GOFAIL_' not in built_programs[program], f'{program} has failpoints'
     t.run(['tar', '-xf', f'{tree}.symbols.tar.gz', '--strip-components=1'])
     server = t.server(binary=tree / 'cairn').start()
     server.process.send_signal(signal.SIGABRT)

@@ -455,10 +455,12 @@ static int run(struct program *p, int argc, char **argv)
         buf_deinit(&cause);
         return RC_ERROR;
     }
+#ifdef CAIRN_FAILPOINTS
     if (rc == RC_CONTINUE && failpoint_open(p->env, &p->failpoints, &p->error) != 0) {
         log_at_(LOG_FATAL, NULL, "cannot enable failpoints", LOG_STR("error", buf_cstr(&p->error)));
         return RC_ERROR;
     }
+#endif
     if (rc != RC_CONTINUE) {
         return rc;
     }
@@ -512,7 +514,9 @@ int main(int argc, char **argv)
     flags_init(&p.flags);
     int rc = run(&p, argc, argv);
     os_signal_block(SIGHUP, true); /* its handler is removed with the environment */
+#ifdef CAIRN_FAILPOINTS
     failpoint_close(p.failpoints);
+#endif
     if (p.env != NULL) {
         os_env_destroy(p.env);
     }
