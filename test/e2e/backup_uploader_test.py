@@ -10,6 +10,7 @@ import shutil
 from backups import newest, utl, wait_for_revision
 from cairn_test import until
 from cluster import Cluster
+from conditions import await_backup_problems
 
 
 def links(t, size):
@@ -74,6 +75,7 @@ def check_uploader_failover(t, is_tls):
     rev = c.json('put', 'a', '2')['header']['revision']
     wait_for_revision(t, url, rev)
     assert third is not second and len(newest(t, url)) == 1, utl(t, 'ls', url)[0]
+    await_backup_problems(c.ctl, 'no-access')
     out, _, rc = status(c)
     assert rc == 1 and f'{second.name}: cannot use the backup repository' in out, out
     (t.dir / f'mount{c.members.index(second) + 1}').symlink_to(t.dir / 'store')
@@ -140,6 +142,7 @@ def test_status_without_a_backup(t):
     s = t.server(name='missing', args=['--backup-to', f'file://{t.dir}/missing', '--backup-interval', '1s'])
     s.env = {'ETCD_RESTORE': 'none'}  # on the first start, the member cannot tell whether a backup exists
     s.start()
+    await_backup_problems(s.ctl, 'no-access')
     out, err, rc = s.ctl('backup', 'status', ok=False)
     assert rc == 1 and 'newest revision unknown; `cairnutl backup ls URL`' in out, (out, err, rc)
     (t.dir / 'missing').mkdir()

@@ -12,6 +12,7 @@ from api import field
 from bolt_file import PAGE, db, wipe
 from cairn_test import HANG_S, until
 from cluster import Cluster
+from conditions import await_findings
 
 KEYS = 3000
 REPAIRED = "replaced the corrupt database with a copy"
@@ -80,6 +81,7 @@ def test_each_kind_of_corruption(t):
     m.start()
     c.wait().assert_equal()
     assert m.log().count(REPAIRED) == len(corruptions) and 'replace the member' not in m.log()
+    await_findings(c.ctl, 'corrupt_pages_found')
     assert 'Replace the disk' in c.ctl('doctor', ok=False)[0]
 
 

@@ -10,7 +10,7 @@ import pytest
 from backups import fast_cluster
 from cairn_test import ROOT, free_port, until
 from cluster import Cluster, Member, lose
-from conditions import DOCTOR_PAGE, SLOW_MACHINE, TABLE, doctor_entries, expect_condition
+from conditions import DOCTOR_PAGE, SLOW_MACHINE, TABLE, await_findings, doctor_entries, expect_condition
 from process_faults import clock_ahead, failpoint_request
 from tls_server import Certs, TlsServer
 
@@ -84,13 +84,16 @@ def worst(report):
     return max([RC[f['severity']] for f in report['findings']], default=0)
 
 
-def doctor(c, *args, members=None):
+def doctor(c, *args, members=None, awaits=(), absent=()):
     """Returns (exit status, {(check, member): severity}, JSON report), without the findings that a slow machine
-    causes.
+    causes. It takes the first report that has the identifiers `awaits` and none of `absent`.
     """
-    out, err, rc = c.ctl('doctor', '-w', 'json', *args, members=members, ok=False)
-    assert 'Error' not in err, err
-    report = json.loads(out)
+    def ctl(*command, ok):
+        out, err, rc = c.ctl(*command, *args, members=members, ok=ok)
+        assert out and 'Error' not in err, err
+        return out, err, rc
+
+    rc, report = await_findings(ctl, *awaits, absent=absent)
     assert rc == worst(report), (rc, report)
     for f in report['findings']:
         assert f['doc'] == f'{DOCTOR_PAGE}#{f["identifier"]}' and f['identifier'] in doctor_entries(), f
@@ -137,7 +140,7 @@ def test_lagging_and_dead_members(t):
     assert failpoint_request(lagging.points, 'PUT', '/raftDropHeartbeat', 'return')[0] == 204
     load = t.build / 'test' / 'bench' / 'cairn_load'
     t.run([str(load), '--endpoints', leader.endpoint, '--op', 'put', '--count', '1500'])
-    rc, found, _ = doctor(c)
+    rc, found, _ = doctor(c, awaits=['member_lagging'])
     assert found.pop(('lag', lagging.name)) == 'warning' and rc >= 1, found
     assert {member for _, member in found} <= {lagging.name}, found
     assert failpoint_request(lagging.points, 'DELETE', '/raftDropHeartbeat')[0] == 204
@@ -148,7 +151,7 @@ def test_lagging_and_dead_members(t):
     assert 'no server is listening' in report['findings'][0]['what'], report
     other.kill()
     until('the leader steps down', lambda: c.status([leader])[leader.url].get('leader', 0) == 0)
-    rc, found, report = doctor(c)
+    rc, found, report = doctor(c, awaits=['quorum_lost', 'no_leader'])
     assert rc == 2 and found[('quorum', None)] == found[('no_leader', leader.name)] == 'critical', report
     assert [f['identifier'] for f in report['findings'] if 'caused_by' not in f] == ['quorum_lost'], report
     err = c.ctl('put', 'a', 'b', members=[leader], ok=False)[1]
@@ -170,7 +173,7 @@ def test_quota_findings(t):
     while rc == 0:
         rc = s.ctl('put', f'k{i}', input=value, ok=False)[2]
         i += 1
-    rc, found, report = doctor(c)
+    rc, found, report = doctor(c, awaits=['alarm_nospace'])
     assert rc == 2 and found[('nospace', 'default')] == 'critical', report
 
 
@@ -179,11 +182,12 @@ def test_time_and_certificates(t):
     c = Cluster(t)
     c.members[1].env = clock_ahead(t, 60)
     c.start()
-    rc, found, report = doctor(c)
+    rc, found, report = doctor(c, awaits=['clock_skew'])
     assert (rc, found) == (1, {('clock', 'm2'): 'warning'}), report
     assert re.fullmatch(r'its clock is off by (59|60|61) s', report['findings'][0]['what']), report
     certs = Certs(t).server().backdate('server', -360, 5).cert('client', 'root')
     s = TlsServer(t, certs, name='secure').start()
+    await_findings(s.tool, 'certificate_renewal_urgent')
     out, _, rc = s.tool('doctor', ok=False)
     assert rc == 2 and out.startswith('critical  secure: a certificate needs renewal now: its server certificate expires in 5 days\n'), out
 
@@ -193,6 +197,7 @@ def test_failing_backup(t):
     s.env = {'ETCD_RESTORE': 'none'}
     s.start()
     s.ctl('put', 'a', '1')
+    await_findings(s.ctl, 'no-access')
     out, _, rc = s.ctl('doctor', ok=False)
     assert rc != 0 and 'cannot use the backup repository' in out and f'{t.dir}/missing' in out, out
     assert f'See {DOCTOR_PAGE}#no-access\n' in out, out
@@ -231,7 +236,7 @@ def test_endpoints_of_different_clusters(t):
     stranger.client_port = m3.client_port
     other.start()
     for members in (c.members[:1], c.members):
-        rc, found, report = doctor(c, members=members)
+        rc, found, report = doctor(c, members=members, absent=['no_leader'])  # m3 may have led
         found.pop(('peer_unreachable', None), None)  # reported after a few seconds
         assert (rc, found) == (2, {('cluster-id', 'm3'): 'critical'}), report
 
@@ -272,7 +277,7 @@ def test_member_being_replaced(t):
     m3 = c.members[2]
     lose([m3])
     script = c.ctl('member', 'replace', 'm3')[0]
-    rc, found, report = doctor(c)
+    rc, found, report = doctor(c, awaits=['learner_not_started'], absent=['member_list_mismatch'])
     assert (rc, found) == (1, {('unstarted', ''): 'warning'}), report
     finding, = report['findings']
     assert finding['identifier'] == 'learner_not_started' and m3.peer_url in finding['what'], report

@@ -1,6 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests the cases in which a machine with --join must not start or join. Each gives its reason and changes nothing."""
-import json
 import shutil
 import socket
 
@@ -8,13 +7,14 @@ import pytest
 
 from cairn_test import HANG_S, until
 from cluster import Cluster
+from conditions import await_findings
 from join import JoinCluster, JoinMember, adjacent_ports
 from pki import pki
 
 
-def doctor(c):
-    out, _, rc = c.ctl('doctor', '-w', 'json', ok=False)
-    return rc, {f['identifier']: f['what'] for f in json.loads(out)['findings']}
+def doctor(c, identifier):
+    rc, report = await_findings(c.ctl, identifier)
+    return rc, {f['identifier']: f['what'] for f in report['findings']}
 
 
 @pytest.mark.parametrize('args, text', [
@@ -68,7 +68,7 @@ def test_two_and_three_empty_disks(t):
         m.wipe().start()
     for m in (m2, m3):
         m.wait_for_reason('docs/how-to/disaster-recovery.md')
-    rc, findings = doctor(c)
+    rc, findings = doctor(c, 'join_waiting')
     assert rc == 2 and 'disaster-recovery.md' in findings['join_waiting'], findings
     assert c.listed() == before
 
@@ -77,7 +77,7 @@ def test_two_and_three_empty_disks(t):
     m1.start()
     for m in c.members:
         m.wait_for_reason('has no data either')
-    rc, findings = doctor(c)
+    rc, findings = doctor(c, 'join_without_cluster')
     assert rc == 2 and 'no member responds' in findings['join_without_cluster'], findings
     assert not any(m.data_dir.exists() for m in c.members)
 

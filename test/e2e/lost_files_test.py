@@ -13,7 +13,7 @@ import urllib.request
 
 from cairn_test import HANG_S, open_files, until
 from cluster import Cluster
-from conditions import expect_cleared, expect_condition
+from conditions import await_findings, expect_cleared, expect_condition
 from process_faults import LOST
 
 
@@ -235,6 +235,7 @@ def test_a_fenced_leader_does_not_vote(t):
     expect_rejected(leader, 'get', 'a', '--consistency=s')
     assert 'etcd_server_is_leader 0' in leader.get('/metrics')[1]
     for endpoint in (first, leader):
+        await_findings(endpoint.ctl, 'data_files_lost')
         out = endpoint.ctl('doctor', ok=False)[0]
         assert f'{leader.name}: the data files of this member' in out and f'{leader.name}: has no leader' not in out, out
     second.kill()

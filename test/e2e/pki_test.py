@@ -10,7 +10,7 @@ import pytest
 
 from cairn_test import until
 from cluster import Member
-from conditions import expect_cleared, expect_condition
+from conditions import await_findings, doctor_entries, expect_cleared, expect_condition
 from ctl_config import ctl, fails, write
 from operations import BUILT_IN, Run, covers
 from pki import PkiCluster, PkiMember, is_rejected, peer_pair, pki, soak, tls_context
@@ -389,7 +389,7 @@ def test_retired_ca_is_not_trusted_again(t):
     archived = contents(archive).values()
     assert archive.name in out and len(archived) == 4 and not set(archived) & set(contents(c.dir / 'member').values())
     c.update_clients()
-    assert '"ca_' not in c.ctl('doctor', '-w', 'json', ok=False)[0]
+    await_findings(c.ctl, absent=[name for name in doctor_entries() if name.startswith('ca_')])
     shutil.copytree(t.dir / 'stale', m2.pki_dir, dirs_exist_ok=True)
     until('the outdated copy is rejected', lambda: 'was retired' in c.ctl('doctor', '-w', 'json', ok=False)[0])
     assert is_rejected(m2, tls_context(c.dir / 'member/ca.crt', t.dir / 'old.pem'))

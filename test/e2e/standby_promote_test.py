@@ -32,7 +32,8 @@ def test_planned(t):
     assert (status['promoted'], status['last_revision'], status['start_revision']) == (True, source.revision(), 0)
     assert hash_of(s) == source.hashes()[0] and granted_ttl(s, lease) == 700
     assert s.process.poll() is None and s.process.pid == pid and len(s.old_directories()) == 1
-    assert s.json('quota')['quota_bytes'] == 3 << 30 and not any(name.startswith('standby') for name in active_conditions(s))
+    assert s.json('quota')['quota_bytes'] == 3 << 30
+    until('the conditions of a standby are cleared', lambda: not any(name.startswith('standby') for name in active_conditions(s)))
     Server.ctl(s, 'put', 'a', 'promoted', '--user=alice:alice')
     assert 'tolerates no failure' in s.ctl('standby', 'promote')[0]
 

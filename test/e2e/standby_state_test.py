@@ -48,7 +48,7 @@ def test_every_output_shows_an_outage(t):
     source.ctl('put', 'a', '1')
     assert 'cannot confirm that it is current' in s.ctl('get', 'a', '--command-timeout=60s', ok=False)[1]
     expect_condition(s, 'standby_not_following')
-    status = s.status()
+    status = until('a lag of 5 s', lambda: (now := s.status())['lag_ms'] >= 5000 and now, details=s.status)
     assert not status['ok'] and status['lag_ms'] >= 5000 and metric(s, 'lag_seconds') >= 5 and metric(s, 'following') == 0
     for command in (['standby', 'status'], ['standby', 'verify'], ['endpoint', 'health']):
         assert s.ctl(*command, ok=False)[2] == 1, command

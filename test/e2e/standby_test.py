@@ -9,7 +9,7 @@ import pytest
 
 from backups import rfc3339
 from cairn_test import free_port, until
-from conditions import expect_cleared, expect_condition
+from conditions import await_backup_problems, expect_cleared, expect_condition
 from standby import ROOT_USER, Source, Standby, backup_findings, granted_ttl, restore_source, run_faults, value_of
 
 
@@ -78,6 +78,7 @@ def test_backup_tells_what_the_source_had(t):
     source.ctl('put', 'a', 'during')
     expect_condition(s, 'standby_not_following')
     during = time.time()
+    await_backup_problems(s.ctl, 'standby-not-following')
     findings, rc = backup_findings(s)
     assert findings == {'standby-not-following'} and rc == 1
     waiting = subprocess.Popen([t.bin('cairnctl'), f'--endpoints={s.endpoint}', 'backup', 'wait'])

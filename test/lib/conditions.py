@@ -39,6 +39,36 @@ def active_conditions(http):
     return set(re.findall(r'^cairn_condition\{.*condition="(\w+)".*\} 1$', http.get('/metrics')[1], re.M))
 
 
+def await_report(ctl, command, field, present, absent):
+    """Runs a status command until the `field`s of its findings include `present` and none of `absent`. Returns (exit status, report)."""
+    last = None
+
+    def has_settled():
+        nonlocal last
+        last = ctl(*command, '-w', 'json', ok=False)
+        if not last[0]:
+            return False
+        names = {f[field] for f in json.loads(last[0])['findings']}
+        return names >= set(present) and names.isdisjoint(absent)
+
+    until(f'{" ".join(command)} reports {list(present)} and not {list(absent)}', has_settled, details=lambda: last)
+    return last[2], json.loads(last[0])
+
+
+def await_findings(ctl, *identifiers, absent=()):
+    """Waits until `doctor` reports these findings, and none of `absent`. Returns its exit status and that JSON report.
+
+    `ctl` is the method of a server or cluster. Members judge themselves periodically, so one call of `doctor` can be too early.
+    """
+    assert {*identifiers, *absent} <= set(doctor_entries()), 'no such finding'
+    return await_report(ctl, ['doctor'], 'identifier', identifiers, absent)
+
+
+def await_backup_problems(ctl, *causes):
+    """Like await_findings, for the causes that `backup status` reports."""
+    return await_report(ctl, ['backup', 'status'], 'cause', causes, ())
+
+
 def expect_condition(server, name, http=None, ctl=None, secs=HANG_S):
     """Waits for the condition and checks every health output. Returns the findings of `doctor` that report it.
 
