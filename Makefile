@@ -1,11 +1,13 @@
-# Convenience targets around Meson and Ninja. `make help` lists them.
+# Convenience targets around Meson and Ninja. `make help` lists the usual ones, and `make help-all` all.
 #
 # BUILD                  build directory (default: build)
 # PREFIX, DESTDIR        where `make install` installs
 # ETCD_NAMES             no: do not install under etcd's names
 # ARGS                   extra arguments for run, bench and others
 # T, SECS                fuzz target and duration
-# SEED, STEPS, SCENARIO  for `make sim`
+# SEED                   the seed, or the first one, of the simulators and chaos
+# STEPS, SCENARIO        for `make sim`
+# RESUME, ONLY           for `make nightly` and `make release-check`
 # HOURS                  for `make sim-marathon`
 # CI                     if set, warnings are errors
 
@@ -25,6 +27,7 @@ ARCH ?=
 # The system's Python has the packages that tools/deps.sh installs. Another one may come first on PATH.
 PYTHON ?= $(firstword $(wildcard /usr/bin/python3) python3)
 
+GIVEN_SEED = $(if $(filter file,$(origin SEED)),,--seed $(SEED))
 WERROR = $(if $(CI),true,false)
 SETUP = meson setup -Dwerror=$(WERROR)
 # $(call set_option,NAME,JSON_VALUE,VALUE) reconfigures $(BUILD) unless the option has that value.
@@ -47,6 +50,11 @@ as_owner = $(if $(filter 0,$(shell id -u)),$(shell stat -c 'setpriv --reuid=%u -
 .PHONY: all with-tests programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-standby sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference kube-schema bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
 
 help:
+	@sed -n '/^### Build/q; s/^## /  /p' Makefile
+	@echo; echo '`make help-all` lists the other targets: more tests, fuzzing, benchmarks and packages.'
+
+.PHONY: help-all
+help-all:
 	@sed -n 's/^### \(.*\)/\n\1/p; s/^## /  /p' Makefile | tail -n +2
 
 ### Start here
@@ -64,7 +72,7 @@ test:
 	@$(MAKE) --no-print-directory all
 	@tools/run_tests.py --build $(BUILD) --only test
 
-## check          check formatting, layering, function length, READMEs, references and unused functions; run ruff and clang-tidy; link the fuzz targets
+## check          run the static checks: formatting, layers, references, ruff, and clang-tidy on changed files
 check:
 	@tools/deps.sh build check
 	@$(MAKE) --no-print-directory all
@@ -79,8 +87,6 @@ cluster: programs
 format:
 	@git ls-files '*.c' '*.h' | xargs clang-format -i
 
-### Build
-
 ## all            build everything in build/, with the programs in build/bin/ (default)
 all: with-tests
 	@ninja -C $(BUILD) -j $(JOBS)
@@ -90,19 +96,26 @@ programs: $(BUILD)/build.ninja
 	@$(optimize)
 	@ninja -C $(BUILD) -j $(JOBS) $(addprefix bin/,cairn cairnctl cairnutl etcd etcdctl etcdutl)
 
-## deps           install the packages that `make all` needs (needs root or sudo)
-deps:
-	@tools/deps.sh unit
+## test-all       run what CI runs (.ci/run): test, then the slower suites (needs Go and root; about 20 minutes on two cores)
+test-all:
+	@.ci/run
+
+## install        install into $(DESTDIR)$(PREFIX); ETCD_NAMES=no omits etcd, etcdctl, etcdutl and the etcd.service alias
+install: $(BUILD)/build.ninja
+	@$(as_owner) $(MAKE) --no-print-directory installed-programs
+	@DESTDIR=$(DESTDIR) meson install -C $(BUILD) --no-rebuild $(if $(DESTDIR),--destdir $(DESTDIR))
 
 ## clean          remove the build directories
 clean:
 	@rm -rf build build-whole build-static* build-asan build-tsan build-cov build-fuzz* build-mutants
 
-### Test
+### Build
 
-## test-all       run what CI runs (.ci/run): test, then the slower suites (needs Go and root; 35 to 55 minutes on two cores)
-test-all:
-	@.ci/run
+## deps           install the packages that `make all` needs (needs root or sudo)
+deps:
+	@tools/deps.sh unit
+
+### Test
 
 ## unit           run only the unit and crash tests
 unit: all
@@ -134,10 +147,12 @@ containers: image
 	@tools/deps.sh containers
 	@tools/run_tests.py --build $(BUILD) --only containers
 
-## nightly        run the suites that CI leaves out (needs Go and root; several hours); tools/run_tests.py --list names them
-nightly: all
-	@tools/deps.sh build nightly
-	@tools/run_tests.py --build $(BUILD) --only nightly
+## nightly        run the slow tests, and search for new bugs (needs Go and root; about two hours); RESUME=1 continues, ONLY=a,b repeats suites
+## release-check  run the remaining suites before a release (about six hours); also with RESUME=1 and ONLY
+.PHONY: release-check
+nightly release-check: all
+	@tools/deps.sh build $@
+	@tools/run_tests.py --build $(BUILD) --tier $@ $(GIVEN_SEED) $(if $(ONLY),--only $(ONLY),$(if $(filter-out 0,$(RESUME)),--resume))
 
 ### Simulator and fault injection
 
@@ -149,17 +164,17 @@ sim: all
 ## sim-join       simulate 1,000 wipes of machines with --join, and 1,000 seeds each with two clusters and with `cairnctl restore`
 sim-join: with-tests
 	@ninja -C $(BUILD) -j $(JOBS) sim/self_replace sim/two_clusters
-	@printf '$(BUILD)/sim/%s\n' 'two_clusters --restores --count 1000' 'two_clusters --count 1000' 'self_replace --wipes 1000' | \
+	@printf '$(BUILD)/sim/%s --seed $(SEED)\n' 'two_clusters --restores --count 1000' 'two_clusters --count 1000' 'self_replace --wipes 1000' | \
 	    xargs -L 1 -P $(JOBS) env
 
 ## sim-standby    simulate a standby and its source with 500 seeds: crashes, reseeds, restores, promotions (ARGS="--seed 7 --log")
 sim-standby: with-tests
 	@ninja -C $(BUILD) -j $(JOBS) sim/standby
-	@$(BUILD)/sim/standby $(or $(ARGS),--count 500)
+	@$(BUILD)/sim/standby $(or $(ARGS),--seed $(SEED) --count 500)
 
 ## sim-marathon   run simulator seeds on all cores for HOURS hours and print how to replay failures; SCENARIO=name,... selects scenarios
 sim-marathon: all
-	@tools/sim_marathon.py --build $(BUILD) --hours $(HOURS) --scenario "$(SCENARIO)"
+	@tools/sim_marathon.py --build $(BUILD) --hours $(HOURS) --from $(SEED) --scenario "$(SCENARIO)"
 
 ## sim-mutants    mutation testing: inject bugs one at a time; the simulator must detect each
 sim-mutants: all
@@ -196,12 +211,12 @@ chaos-driver:
 
 ## corruption     inject 5,000 random database corruptions while peers lag; check for wrong data and divergence (ARGS="500 7": count, first seed)
 corruption: all
-	@$(BUILD)/test/unit/node/corruption_test $(or $(ARGS),5000)
+	@$(BUILD)/test/unit/node/corruption_test $(or $(ARGS),5000 $(SEED))
 
 ## backup-model   check 12,000 restores from tampered repositories against the full history (ARGS="WORLDS FIRST_SEED")
 backup-model: with-tests
 	@ninja -C $(BUILD) -j $(JOBS) test/unit/backup/backup_model_test
-	@$(BUILD)/test/unit/backup/backup_model_test $(or $(ARGS),150)
+	@$(BUILD)/test/unit/backup/backup_model_test $(or $(ARGS),150 $(SEED))
 
 ## swarm          measure a well-behaved client's latency among abusive clients (ARGS="--minutes 10 --seed 7 --how certificates")
 swarm: all
@@ -226,20 +241,25 @@ tsan:
 	@tools/deps.sh build test
 	@tools/run_tests.py --build $(BUILD) --only tsan-unit,tsan
 
+## tidy           run check with clang-tidy on all files
+.PHONY: tidy
+tidy: all
+	@tools/deps.sh check
+	@tools/check.py --build $(BUILD) --all
+
 ## analyze        run check with clang-tidy's static analyzer too (20 to 35 minutes on two cores)
 analyze: all
 	@tools/deps.sh check
 	@tools/check.py --build $(BUILD) --analyze
 
-## fuzz           run a libFuzzer target for SECS seconds: make fuzz T=bolt_open SECS=600 (all targets without T)
+## fuzz           run libFuzzer and keep its corpus in fuzz-corpus/: make fuzz T=bolt_open SECS=600 (without T, all targets share the time)
 fuzz:
 	@tools/deps.sh build fuzz
-	@tools/fuzz.sh "$(T)" $(SECS)
+	@tools/fuzz.py --seconds $(SECS) $(GIVEN_SEED) $(T)
 
-## fuzz-cost      run the cost fuzz targets (test/fuzz/cost.h), SECS seconds each
+## fuzz-cost      run the cost fuzz targets (test/fuzz/cost.h) for SECS seconds
 fuzz-cost:
-	@tools/deps.sh build fuzz
-	@for t in cost_grpc cost_http1 cost_http2 cost_proxy; do tools/fuzz.sh $$t $(SECS) || exit 1; done
+	@$(MAKE) --no-print-directory fuzz T="cost_grpc cost_http1 cost_http2 cost_proxy"
 
 ## cov            report the line coverage of the unit tests (build-cov/coverage.txt)
 cov:
@@ -314,11 +334,6 @@ docs-reference: $(BUILD)/build.ninja
 	@tools/docs_reference.py --build $(BUILD)
 
 ### Install and release
-
-## install        install into $(DESTDIR)$(PREFIX); ETCD_NAMES=no omits etcd, etcdctl, etcdutl and the etcd.service alias
-install: $(BUILD)/build.ninja
-	@$(as_owner) $(MAKE) --no-print-directory installed-programs
-	@DESTDIR=$(DESTDIR) meson install -C $(BUILD) --no-rebuild $(if $(DESTDIR),--destdir $(DESTDIR))
 
 ## deb            build packages for this Debian release in build/deb/: cairn, cairn-client, cairn-etcd-compat
 deb:
@@ -399,8 +414,12 @@ tsan-programs: build-tsan/build.ninja
 tsan-all: build-tsan/build.ninja
 	@ninja -C build-tsan -j $(JOBS)
 
-fuzz-programs:
-	@tools/fuzz.sh --build-only
+build-fuzz/build.ninja build-fuzz-O0/build.ninja:
+	@CC=clang CC_LD=lld $(SETUP) $(@D) -Dfuzz=true -Doptimization=$(if $(findstring O0,$@),0,2) -Dtests=false \
+	    -Db_sanitize=address,undefined -Db_lundef=false
+
+fuzz-programs: build-fuzz-O0/build.ninja
+	@ninja -C build-fuzz-O0 -j $(JOBS) fuzz-programs
 
 # The server with link-time optimization, as the packages build it.
 whole: $(BUILD)-whole/build.ninja

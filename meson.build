@@ -45,7 +45,7 @@ if get_option('fuzz')
   # Instrument the libraries too; libFuzzer needs their coverage to guide its mutations.
   # no-prune also reports the comparisons in loop conditions, which test/fuzz/cost.c counts as work.
   add_project_arguments('-fsanitize=fuzzer-no-link', '-fsanitize-coverage=no-prune', language: 'c')
-  # Older versions of clang also report NULL + 0, which is harmless. tools/fuzz.sh fails on the other reports of this check.
+  # Older versions of clang also report NULL + 0, which is harmless. tools/fuzz.py fails on the other reports of this check.
   add_project_arguments('-fsanitize-recover=pointer-overflow', language: 'c')
   add_project_link_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif

@@ -19,6 +19,7 @@
  * - T5: A restore deletes no old data (checked at its end).
  */
 #include <inttypes.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -109,6 +110,14 @@ PRINTF_LIKE(1, 2) static _Noreturn void fail(const char *format, ...)
         w.phase, now_ms(), w.seed, w.restores ? " --restores" : "");
     _Exit(1);
 }
+
+/* NOLINTBEGIN(bugprone-signal-handler): the process is about to end */
+static void on_abort(int sig)
+{
+    (void)sig;
+    fail("an invariant inside a member (the line above)");
+}
+/* NOLINTEND(bugprone-signal-handler) */
 
 static void on_log(void *arg, const struct log_line *line)
 {
@@ -911,6 +920,7 @@ int main(int argc, char **argv)
             return 2;
         }
     }
+    (void)signal(SIGABRT, on_abort);
     log_sink_set(on_log, NULL);
     log_level_set(level);
     for (w.seed = first; w.seed < first + count; w.seed++) {

@@ -2,9 +2,11 @@
 """make check: checks formatting, layering, function and file lengths, READMEs, broken references, unused
 functions and tests that never run, and runs ruff and clang-tidy. It also builds the fuzz targets.
 
-usage: tools/check.py --build build [--fast | --analyze]
+usage: tools/check.py --build build [--fast | --all | --analyze]
 
---fast skips clang-tidy and the fuzz targets. --analyze (make analyze) adds its static analyzer, which takes 20 times as long as its other checks.
+clang-tidy checks the files that have changed since $CHECK_BASE. The default covers unpushed work and at least the last 20 commits.
+--fast skips clang-tidy and the fuzz targets. --all (make tidy) runs clang-tidy on all files.
+--analyze (make analyze) also adds its static analyzer, which takes 20 times as long as its other checks.
 """
 import argparse
 import ast
@@ -22,6 +24,7 @@ FUNCTION_LINES_MAX = 70
 # (file, function) pairs that may exceed the limit: flat dispatch tables whose own comment gives the reason.
 LONG_ALLOWED = set()
 FILE_LINES_MAX = 1000
+RECENT_COMMITS = 20
 # The files that the suites of tools/run_tests.py pass to pytest.
 PYTEST_FILE = re.compile(r'test/(asan|containers|e2e|interop|package|tsan)/[^/]+_test\.py')
 
@@ -169,6 +172,28 @@ def check_test_imports(files):
             if re.match(r'\s*(from|import) (?!cairn_test)\w+_test\b', line)]
 
 
+def changed_since(base):
+    """Returns the paths that differ from the common ancestor of `base` and HEAD, or None if git does not know it."""
+    r = subprocess.run(['git', 'diff', '--name-only', '--merge-base', base, '--'], cwd=ROOT, capture_output=True, text=True)
+    return set(r.stdout.split()) if r.returncode == 0 else None
+
+
+def changed_sources(sources):
+    """Returns the sources that have changed or directly include a changed file. If in doubt, returns all."""
+    changed = changed_since(os.environ.get('CHECK_BASE') or f'HEAD~{RECENT_COMMITS}')
+    if changed is None:
+        return sources
+    changed |= changed_since('@{upstream}') or set()
+    if any(path.endswith('.clang-tidy') for path in changed):
+        return sources
+
+    def is_affected(source):
+        includes = tuple(f'/{name}' for name in re.findall(r'^#include "(.*)"', (ROOT / source).read_text(), re.M))
+        return source in changed or any(f'/{path}'.endswith(includes) for path in changed)
+
+    return [source for source in sources if is_affected(source)]
+
+
 def tidy(build, files, is_analyzing):
     # The analyzer turns -Werror off. Without it, clang would report its warnings about a gcc command line as errors.
     checks = [] if is_analyzing else ['--checks=-clang-analyzer-*', '--extra-arg=-Wno-error']
@@ -189,6 +214,7 @@ def main():
     ap = argparse.ArgumentParser()
     ap.add_argument('--build', default='build')
     ap.add_argument('--fast', action='store_true')
+    ap.add_argument('--all', action='store_true')
     ap.add_argument('--analyze', action='store_true')
     args = ap.parse_args()
     files = tracked('src/*.[ch]', 'sim/*.[ch]', 'test/*.[ch]', 'include/*.[ch]')
@@ -200,8 +226,11 @@ def main():
         if subprocess.run([sys.executable, f'tools/{tool}.py'], cwd=ROOT).returncode != 0:
             bad.append(f'{tool}: see above')
     if not args.fast:
-        bad += check_command('building the fuzz targets', ['tools/fuzz.sh', '--build-only'])
-        bad += tidy(args.build, [f for f in files if f.endswith('.c') and f.startswith(('src', 'sim'))], args.analyze)
+        bad += check_command('building the fuzz targets', ['make', 'fuzz-programs'])
+        sources = [f for f in files if f.endswith('.c') and f.startswith(('src', 'sim'))]
+        chosen = sources if args.all or args.analyze else changed_sources(sources)
+        print(f'clang-tidy: {len(chosen)} of {len(sources)} files', flush=True)
+        bad += tidy(args.build, chosen, args.analyze)
     print('\n'.join(bad))
     print(f'check: {len(bad)} problems in {len(files)} files')
     return 1 if bad else 0

@@ -2,7 +2,7 @@
 # Installs the missing packages that a make target needs, on Debian, Ubuntu or Fedora. If all are installed, it prints
 # nothing and needs no privileges.
 # usage: tools/deps.sh GROUP...
-#        (build unit chaos cluster clients test test-rest nightly check bench fuzz deb dist cov docs arm64 push containers)
+#        (build unit chaos cluster clients test test-rest nightly release-check check bench fuzz deb dist cov docs arm64 push containers)
 set -eu
 
 # Prints Debian's names. Of A|B, one is enough, and the first available one is installed.
@@ -23,7 +23,8 @@ packages() {
         echo "$(packages test) $(packages chaos) $(packages check) $(packages docs) git xz-utils zstd" \
             "chromium|chromium-browser nghttp2-client valgrind"
         ;;
-    nightly) echo "$(packages test-rest) $(packages dist) $(packages containers) systemd debootstrap" ;;
+    nightly) echo "$(packages test-rest) $(packages dist) systemd" ;;
+    release-check) echo "$(packages nightly) $(packages containers) debootstrap" ;;
     push) echo "python3 skopeo" ;;
     # The tests unpack containerd, runc and docker-registry, so that no service starts.
     containers) echo "$(packages test) $(packages push) libseccomp2 nftables" ;;

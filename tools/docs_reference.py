@@ -19,6 +19,9 @@ import re
 import sys
 import textwrap
 
+import run_tests
+import test_record
+
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 PAGES = ROOT / 'docs' / 'reference'
 MAN_PAGES = {'cairn': 'bin/cairn.1', 'cairnctl': 'src/programs/main/cairnctl.1',
@@ -333,6 +336,7 @@ def stale_pages(build):
         return '\n\n'.join([m[1].rstrip(), *SECTIONS[m[2]](build), m[3]])
 
     pages = {path: MARKED.sub(generate, path.read_text()) for path in sorted(PAGES.glob('*.md'))}
+    pages[ROOT / test_record.PAGE] = run_tests.open_record().page()
     if unused:
         sys.exit(f'docs_reference.py: no page in docs/reference/ has the markers for {", ".join(sorted(unused))}.')
     return {path: text for path, text in pages.items() if text != path.read_text()}

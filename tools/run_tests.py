@@ -6,7 +6,12 @@ test/allowed_skips.txt does not list. Logs, JUnit files and each suite's result 
 
 usage: tools/run_tests.py [--build build] --only NAME,...      run these suites, or sets of suites
        tools/run_tests.py [--build build] --summary NAME,...   print their saved results
+       tools/run_tests.py [--build build] --tier TIER          begin a run of nightly or release-check, and record each result
+       tools/run_tests.py [--build build] --tier TIER --resume        run the suites that have not passed in that run, with its seed
+       tools/run_tests.py [--build build] --tier TIER --only NAME,... repeat these suites of that run
        tools/run_tests.py --list
+
+The suites that search for bugs start from a new random seed, or from --seed. Those of CI have fixed seeds.
 
 TESTS_OMIT=NAME,... prevents suites from running, to demonstrate that the run then fails.
 """
@@ -16,6 +21,7 @@ import contextlib
 import dataclasses
 import functools
 import os
+import re
 import resource
 import shutil
 import signal
@@ -23,16 +29,19 @@ import subprocess
 import sys
 import time
 
+import test_record
 import test_results
 from test_results import ROOT, Result
 
 SETS = {
     'test': ['unit', 'seeds', 'e2e-basic'],
-    'rest': ['e2e', 'etcd', 'sim', 'commit-seeds', 'crash', 'check', 'tsan', 'asan-server', 'fuzz'],
-    'nightly': ['e2e-nightly', 'interop', 'asan', 'tsan-unit', 'analyze', 'package', 'debian-testing', 'containers', 'systemd',
-                'corruption', 'backup-model', 'conformance', 'chaos', 'chaos-production', 'chaos-asan', 'gray-failures',
-                'sim-more', 'sim-marathon', 'sim-join', 'sim-standby', 'sim-mutants'],
+    'rest': ['e2e', 'etcd', 'sim', 'crash', 'check', 'asan-server', 'fuzz-smoke'],
+    'nightly': ['e2e-nightly', 'etcd-nightly', 'tidy', 'tsan', 'sim-scenarios', 'sim-marathon', 'sim-join', 'sim-standby', 'corruption',
+                'backup-model', 'chaos-nightly', 'chaos-dynamic', 'fuzz'],
+    'release-check': ['interop', 'conformance', 'systemd', 'package', 'debian-testing', 'containers', 'asan', 'tsan-unit', 'analyze',
+                      'chaos', 'chaos-production', 'chaos-asan', 'gray-failures', 'sim-more', 'sim-mutants'],
 }
+TIERS = ['nightly', 'release-check']  # the sets whose results are recorded
 # The end-to-end tests most likely to catch a regression that clients would see. They need neither Go nor a browser.
 BASIC = [f'test/e2e/{name}_test.py' for name in ('kubernetes_runbook', 'single_member', 'watch', 'lease', 'flags')]
 DEBIAN_TESTING = 'test/package/debian_testing_test.py'
@@ -41,9 +50,8 @@ SLOWEST = [*(f'test/interop/{name}_test.py' for name in ('side_by_side', 'cluste
                                                          'standby_etcd')),
            *(f'test/e2e/{name}_test.py' for name in ('recovery_docs', 'restore_guard', 'bootstrap', 'page_repair', 'self_replace', 'operations',
                                                      'backup_observed', 'standby', 'systemd', 'single_member'))]
-# The first suites of each pair leave CPU time unused. The second run beside them at a low priority.
-OVERLAPS = [(['e2e-basic', 'e2e', 'etcd'], ['unit', 'seeds', 'sim', 'commit-seeds', 'crash', 'check']),
-            (['asan-server'], ['tsan'])]
+# The first suites leave CPU time unused. The second run beside them at a low priority.
+WAITING, COMPUTING = ['e2e-basic', 'e2e', 'etcd'], ['unit', 'seeds', 'sim', 'crash', 'check']
 SLOWDOWN = 10  # multiplies timeouts beside the end-to-end tests
 # Timeouts detect hangs. They are generous, because no test measures speed.
 HANG_S = 900
@@ -51,7 +59,7 @@ NIGHTLY_HANG_S = 6 * 3600
 INTERRUPT_S = 30  # for an interrupted job to print where it was and to clean up
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 PROGRESS_S = 60
-COMMIT_SEEDS = 3  # few, because a rare simulator failure would block an unrelated change
+REPLAYS_MAX = 20  # in the summary of one suite
 # These would hide failures: the first can deselect tests, and the second overwrites the expected output of golden scripts.
 IGNORED_VARIABLES = ('PYTEST_ADDOPTS', 'REWRITE')
 
@@ -125,8 +133,8 @@ def pytest_command():
 class Runner:
     """Runs jobs. The methods that run tests return a Result."""
 
-    def __init__(self, build):
-        self.build = build
+    def __init__(self, build, seed=1):
+        self.build, self.seed = build, seed
         self.directory = ROOT / build / 'test-results'
         self.suite = ''
         self.background = None
@@ -170,6 +178,18 @@ class Runner:
     def make(self, target, timeout_s=NIGHTLY_HANG_S):
         """Runs a make target as a test."""
         return self.program(f'make {target}', self.make_command(target), timeout_s, is_one_test=True)
+
+    def search(self, target, *variables):
+        """Runs a make target from the run's seed, and notes the command that repeats it."""
+        arguments = [target, *variables, f'SEED={self.seed}']
+        note = f'to repeat {self.suite} on this commit: make {" ".join(arguments)}'
+        print(f'  {note}', flush=True)
+        result = self.program(f'make {target}', self.make_command(*arguments), NIGHTLY_HANG_S, is_one_test=True)
+        result.notes.append(note)
+        if result.failed:
+            output = self.path(f'make {target}', '.log').read_text(errors='replace')
+            result.notes += re.findall(r'^replay: .*', output, re.M)[:REPLAYS_MAX]
+        return result
 
     def prepare(self, target):
         """Runs a make target that builds what the suite needs."""
@@ -217,7 +237,7 @@ class Runner:
         return self.run(jobs, parallel)
 
     def run_suite(self, name, function):
-        """Runs `function(self)` as the suite `name` and saves its Result."""
+        """Runs `function(self)` as the suite `name`. Saves and returns its Result."""
         print(f'== {name}', flush=True)
         self.suite, start = name, time.monotonic()
         shutil.rmtree(self.directory / name, ignore_errors=True)
@@ -230,6 +250,7 @@ class Runner:
             result.fail(name, 'ran no test')
         result.seconds = time.monotonic() - start
         result.save(self.directory / f'{name}.json')
+        return result
 
 
 def e2e(r):
@@ -243,12 +264,14 @@ def etcd(r):
     return r.pytest(['test/interop'], 'ci', parallel=5)
 
 
-def commit_seeds(r):
-    commit = subprocess.run(['git', 'rev-parse', 'HEAD'], cwd=ROOT, capture_output=True, text=True, check=True).stdout
-    first = int(commit[:8], 16)
-    result = r.program('simulator', [f'{r.build}/sim/simulator', '--from', str(first), '--count', str(COMMIT_SEEDS)])
-    result.notes.append(f'simulator seeds of commit {commit[:8]}: {first} to {first + COMMIT_SEEDS - 1} (make sim SEED=N)')
-    return result
+def e2e_nightly(r):
+    r.prepare('reference-programs')
+    return r.pytest(['test/e2e'], 'nightly', parallel=3, timeout_s=NIGHTLY_HANG_S)
+
+
+def etcd_nightly(r):
+    r.prepare('reference-programs')
+    return r.pytest(['test/interop'], 'nightly', parallel=5, timeout_s=NIGHTLY_HANG_S)
 
 
 def check(r):
@@ -265,9 +288,9 @@ def asan_server(r):
     return r.pytest(['test/asan'], build='build-fuzz-O0')
 
 
-def fuzz(r):
+def fuzz_smoke(r):
     r.prepare('fuzz-programs')
-    return r.program('fuzz', ['tools/fuzz.sh', '', '1'])
+    return r.program('fuzz', ['tools/fuzz.py', '--smoke'])
 
 
 def asan(r):
@@ -295,19 +318,24 @@ SUITES = {
     'e2e-basic': ('the most important end-to-end tests', lambda r: r.pytest(BASIC, 'not nightly', parallel=4)),
     'e2e': ('the other end-to-end tests', e2e),
     'etcd': ("etcd 3.7 side by side, in mixed clusters and on Cairn's files; the files of Debian's etcd", etcd),
-    'sim': ('all simulator scenarios, determinism, 100 wipes with --join, a standby',
-            lambda r: r.meson('sim', slowdown=SLOWDOWN)),
+    'sim': ('one simulator scenario per subject, determinism, --join, restores, a standby', lambda r: r.meson('sim', slowdown=SLOWDOWN)),
+    'sim-scenarios': ('seed 1 of every simulator scenario, and more checks of determinism', lambda r: r.meson('sim-scenarios', slowdown=SLOWDOWN)),
     'sim-more': ('simulator seeds 51 to 200, and four more seeds of each scenario', lambda r: r.meson('sim-more', slowdown=SLOWDOWN)),
-    'sim-marathon': ('all scenarios and the random mix for 20 minutes',
-                     lambda r: r.program('marathon', r.make_command('sim-marathon', 'HOURS=0.334', 'SCENARIO=all,'), NIGHTLY_HANG_S)),
-    'commit-seeds': ('simulator seeds derived from the commit', commit_seeds),
+    'sim-marathon': ('new seeds of all scenarios and the random mix, for 9 minutes', lambda r: r.search('sim-marathon', 'HOURS=0.15', 'SCENARIO=all,')),
+    'sim-join': ('new seeds of wiped machines, two clusters and restores', lambda r: r.search('sim-join')),
+    'sim-standby': ('500 new seeds of a standby', lambda r: r.search('sim-standby')),
+    'sim-mutants': ('injected bugs, which the simulator must detect', lambda r: r.make('sim-mutants')),
+    'corruption': ('5,000 new corruptions of the database', lambda r: r.search('corruption')),
+    'backup-model': ('12,000 restores from new tampered repositories', lambda r: r.search('backup-model')),
     'crash': ('crash consistency tests', lambda r: r.meson('crash', slowdown=SLOWDOWN)),
-    'check': ('make check', check),
+    'check': ('static checks, with clang-tidy on the changed files', check),
+    'tidy': ('static checks, with clang-tidy on all files', lambda r: r.make('tidy')),
     'tsan': ('a server under mixed load, with ThreadSanitizer', tsan),
     'asan-server': ('legal but unusual clients against a member and the proxies, with ASan and UBSan', asan_server),
-    'fuzz': ('each fuzz target on its corpus and for 1 s, with ASan and UBSan', fuzz),
-    'e2e-nightly': ('end-to-end tests marked nightly',
-                    lambda r: r.pytest(['test/e2e'], 'nightly', parallel=2, timeout_s=NIGHTLY_HANG_S)),
+    'fuzz-smoke': ('each fuzz target on its seeds and for 1 s, with ASan and UBSan', fuzz_smoke),
+    'fuzz': ('30 minutes of libFuzzer on an optimized build, with the kept corpus', lambda r: r.search('fuzz', 'SECS=1800')),
+    'e2e-nightly': ("slow end-to-end tests, the how-to pages and the harness's own tests", e2e_nightly),
+    'etcd-nightly': ('longer comparisons with etcd', etcd_nightly),
     'interop': ('all tests against etcd 3.4 to 3.7, client libraries and S3 servers',
                 lambda r: r.pytest(['test/interop'], parallel=5, timeout_s=NIGHTLY_HANG_S)),
     'asan': ('unit tests, crash tests and simulator seeds with ASan and UBSan', asan),
@@ -320,9 +348,13 @@ SUITES = {
     'containers': ('the images under a kubelet and containerd: kubeadm, Talos, RKE2, the etcd operator, Compose, Helm',
                    lambda r: r.pytest(['test/containers'], timeout_s=NIGHTLY_HANG_S)),
     'systemd': ('the how-to pages on machines booted with systemd', systemd),
-    **{target: (f'make {target}', functools.partial(Runner.make, target=target))
-       for target in ('corruption', 'backup-model', 'conformance', 'chaos', 'chaos-production', 'chaos-asan', 'gray-failures',
-                      'sim-join', 'sim-standby', 'sim-mutants')},
+    'conformance': ("etcd's and Kubernetes' own suites; expected failures count as skipped", lambda r: r.make('conformance')),
+    'gray-failures': ('slow and partial faults, compared with etcd', lambda r: r.make('gray-failures')),
+    'chaos-nightly': ('10 minutes of chaos on the static programs, with all features', lambda r: r.search('chaos-production', 'SECS=600')),
+    'chaos-dynamic': ('5 minutes of chaos, including wrong clocks and slow syncs', lambda r: r.search('chaos-dynamic', 'SECS=300')),
+    'chaos': ("10 minutes of chaos on the static programs, with etcd's flags", lambda r: r.search('chaos', 'SECS=600')),
+    'chaos-production': ('30 minutes of chaos on the static programs, with all features', lambda r: r.search('chaos-production', 'SECS=1800')),
+    'chaos-asan': ('10 minutes of chaos with all features, ASan and UBSan', lambda r: r.search('chaos-asan', 'SECS=600')),
 }
 
 
@@ -335,26 +367,53 @@ def suite_names(text):
     return list(dict.fromkeys(names))
 
 
-def run_suites(runner, names):
+def run_suites(runner, names, on_result=lambda name, result: None):
     omitted = suite_names(os.environ.get('TESTS_OMIT', ''))
     runner.directory.mkdir(parents=True, exist_ok=True)
     for name in names:
         (runner.directory / f'{name}.json').unlink(missing_ok=True)
     names = [name for name in names if name not in omitted]
     try:
-        for pair in OVERLAPS:
-            foreground, background = ([name for name in names if name in group] for group in pair)
-            if foreground and background:
-                runner.start_background(background)
-                for name in foreground:
-                    runner.run_suite(name, SUITES[name][1])
-                runner.finish_background()
-                names = [name for name in names if name not in foreground + background]
+        waiting, computing = ([name for name in names if name in group] for group in (WAITING, COMPUTING))
+        if waiting and computing:
+            runner.start_background(computing)
+            for name in waiting:
+                runner.run_suite(name, SUITES[name][1])
+            runner.finish_background()
+            names = [name for name in names if name not in waiting + computing]
         for name in names:
-            runner.run_suite(name, SUITES[name][1])
+            on_result(name, runner.run_suite(name, SUITES[name][1]))
     finally:
         if runner.background is not None:
             runner.background.stop()
+
+
+def open_record():
+    return test_record.Record({tier: {name: SUITES[name][0] for name in SETS[tier]} for tier in TIERS})
+
+
+def run_tier(args):
+    """Begins or continues the tier's run. A continued run keeps its seed, so that it meets a failure again."""
+    tier, record, commit = args.tier, open_record(), test_record.current_commit()
+    if not args.resume and not args.only:
+        record.begin(tier, args.seed or test_record.new_seed())
+    elif tier not in record.runs:
+        sys.exit(f'{test_record.RECORD} has no run to continue. Begin one with: make {tier}')
+    elif args.seed:
+        sys.exit('a run keeps its seed. Omit the seed, or begin a new run.')
+    names = suite_names(args.only) if args.only else record.pending(tier)
+    if foreign := set(names) - set(SETS[tier]):
+        sys.exit(f'{", ".join(sorted(foreign))} is not part of {tier}; tools/run_tests.py --list prints its suites')
+    if not names:
+        sys.exit(f'the last run is complete, so nothing was tested. Begin a new one with: make {tier}')
+    runner = Runner(args.build, record.runs[tier]['seed'])
+    try:
+        run_suites(runner, names, lambda name, result: record.add(tier, name, commit, result))
+    finally:
+        print(f'\n{record.verdict(tier)} See {test_record.PAGE}.')
+        if record.pending(tier):
+            print(f'To continue: make {tier} RESUME=1')
+    return test_results.summarize(runner.directory, names)
 
 
 def interrupt(*_):
@@ -368,20 +427,27 @@ def main():
     ap = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter,
                                  usage=argparse.SUPPRESS)
     ap.add_argument('--build', default='build')
-    action = ap.add_mutually_exclusive_group(required=True)
+    ap.add_argument('--seed', type=int)
+    ap.add_argument('--tier', choices=TIERS)
+    action = ap.add_mutually_exclusive_group()
+    action.add_argument('--resume', action='store_true')
     action.add_argument('--only')
     action.add_argument('--summary')
     action.add_argument('--list', action='store_true')
     args = ap.parse_args()
+    if not (args.tier or args.only or args.summary or args.list) or (args.tier and args.summary):
+        ap.error('give --only, --summary, --tier or --list; see --help')
     if args.list:
         for name, suites in SETS.items():
-            print(f'{name}:', *(f'  {suite:13} {SUITES[suite][0]}' for suite in suites), sep='\n')
+            print(f'{name}:', *(f'  {suite:16} {SUITES[suite][0]}' for suite in suites), sep='\n')
         return 0
     # A handler also resets an inherited SIG_IGN, which the jobs would inherit too. Only that of nohup is kept.
     for number in STOP_SIGNALS:
         if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
             signal.signal(number, interrupt)
-    runner, names = Runner(args.build), suite_names(args.only or args.summary or '')
+    if args.tier:
+        return run_tier(args)
+    runner, names = Runner(args.build, args.seed or test_record.new_seed()), suite_names(args.only or args.summary or '')
     if args.only:
         run_suites(runner, names)
     return test_results.summarize(runner.directory, names)

@@ -68,7 +68,8 @@ def run_batch(exe, first, count, total, scenario=''):
             run_batch(exe, seed, 1, total, scenario)
     else:
         messages = re.findall(r'^cairn: .*', text, re.M)
-        total.fail(f'seed {first} {scenario} died ({code}): {messages[0] if messages else "no message"}\n{text[-500:]}')
+        total.fail(f'seed {first} {scenario} died ({code}): {messages[0] if messages else "no message"}\n{text[-500:]}\n'
+                   f'replay: make sim SEED={first}' + (f' SCENARIO={scenario}' if scenario else ''))
 
 
 def worker(exe, first, end, total, scenarios):

@@ -157,6 +157,6 @@ def summarize(directory, suites):
         else:
             result = Result(failed=1, notes=[f'FAILED {suite}: this required suite did not run'])
         total.add(result)
-        lines.append(f'{suite:13} {result} ({f"{result.seconds:.0f} s" if path.exists() else "did not run"})')
+        lines.append(f'{suite:16} {result} ({f"{result.seconds:.0f} s" if path.exists() else "did not run"})')
     print('', *total.notes, *lines, total, sep='\n', flush=True)
     return 1 if total.failed or not total.passed else 0

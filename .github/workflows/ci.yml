@@ -32,6 +32,8 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - run: make test-all
+        env:
+          CHECK_BASE: ${{ github.event.pull_request.base.sha || github.event.before }}
       - uses: actions/upload-artifact@v4
         if: always()
         with:

@@ -11,7 +11,7 @@ permissions:
 jobs:
   nightly:
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 300
     container:
       # Debian 12 with git, make and Go. The make target installs everything else.
       image: golang:1.26-bookworm
@@ -27,9 +27,25 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/cache/restore@v4
+        with:
+          path: fuzz-corpus
+          key: fuzz-corpus-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: fuzz-corpus-
       - run: make nightly
+      # Also after a failure, so that the next run replays the failing input.
+      - uses: actions/cache/save@v4
+        if: always()
+        with:
+          path: fuzz-corpus
+          key: fuzz-corpus-${{ github.run_id }}-${{ github.run_attempt }}
       - uses: actions/upload-artifact@v4
         if: always()
         with:
           name: test-results
-          path: build/test-results/
+          path: |
+            build/test-results/
+            build/chaos/*-*/
+            fuzz-corpus/findings/
+            docs/reference/test-results.md
+            test/results.json

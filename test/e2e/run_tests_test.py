@@ -6,10 +6,12 @@ import shutil
 import signal
 import subprocess
 import sys
+import types
 
 import pytest
 
 import check
+import fuzz
 import run_tests
 import test_results
 from cairn_test import HANG_S, ROOT, environment, until
@@ -31,7 +33,7 @@ def second_test(statement):
 def tree(t, monkeypatch):
     """A Runner in a copy of the test machinery without any tests."""
     for path in ('pytest.ini', '.ci/run', 'test/conftest.py', 'test/allowed_skips.txt', 'test/lib/cairn_test.py',
-                 'tools/run_tests.py', 'tools/test_results.py'):
+                 'tools/run_tests.py', 'tools/test_results.py', 'tools/test_record.py'):
         (t.dir / path).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(ROOT / path, t.dir / path)
     (t.dir / 'test/e2e').mkdir()
@@ -153,7 +155,7 @@ def test_every_suite_is_in_one_set():
     assert sorted(name for names in run_tests.SETS.values() for name in names) == sorted(run_tests.SUITES)
 
 
-@pytest.mark.parametrize('omitted', ['', 'tsan', 'rest'])
+@pytest.mark.parametrize('omitted', ['', 'crash', 'rest'])
 def test_ci_fails_if_a_required_suite_did_not_run(t, tree, omitted):
     """Runs .ci/run with suites that pass one test each. A result of an earlier run must not count."""
     (t.dir / 'fake.py').write_text(
@@ -163,7 +165,7 @@ def test_ci_fails_if_a_required_suite_did_not_run(t, tree, omitted):
     fake = f'\t@PYTHONPATH=tools {sys.executable} fake.py --only'
     (t.dir / 'Makefile').write_text(f'.PHONY: test\ntest:\n{fake} test\ntest-rest:\n{fake} rest\n')
     tree.directory.mkdir(parents=True)
-    Result(passed=1).save(tree.directory / 'tsan.json')
+    Result(passed=1).save(tree.directory / 'crash.json')
     out, _, status = t.run(['bash', '.ci/run'], ok=False, env={'TESTS_OMIT': omitted, 'BUILD': 'build', 'MAKEFLAGS': ''})
     required, missing = run_tests.suite_names('test,rest'), run_tests.suite_names(omitted)
     assert out.splitlines()[-1] == f'{len(required) - len(missing)} passed, {len(missing)} failed, 0 skipped', out
@@ -186,3 +188,74 @@ def test_repeated_signals_stop_all_suites(t, tree, number):
     runner.send_signal(number)
     (t.dir / 'go').touch()
     assert runner.wait(HANG_S) != 0 and not any(os.path.exists(f'/proc/{pid}') for pid in pids)
+
+
+@pytest.mark.parametrize('tier', run_tests.TIERS)
+def test_a_tier_resumes_on_another_machine(t, tree, tier):
+    (t.dir / 'fake.py').write_text(
+        'import os, sys, run_tests\n'
+        'def suite(r):\n'
+        '    print("ran", r.suite, r.seed, flush=True)\n'
+        '    if r.suite == os.environ["DIES"]:\n'
+        '        os._exit(9)\n'
+        '    return run_tests.Result(passed=1, failed=int(r.suite == os.environ["FAILS"]))\n'
+        'run_tests.SUITES = dict.fromkeys(run_tests.SUITES, ("", suite))\n'
+        'sys.exit(run_tests.main())\n')
+    (t.dir / 'test/results.json').write_text('{"runs": {}, "suites": {}}')
+    page, names = t.dir / 'docs/reference/test-results.md', run_tests.SETS[tier]
+    page.parent.mkdir(parents=True)
+
+    def run(*args, fails='', dies=''):
+        """Returns the exit status, the suites that ran and their seeds."""
+        shutil.rmtree(t.dir / 'build', ignore_errors=True)
+        out, _, status = t.run([sys.executable, 'fake.py', '--tier', tier, *args], ok=False,
+                               env={'PYTHONPATH': 'tools', 'FAILS': fails, 'DIES': dies, 'TESTS_OMIT': ''})
+        rows = [line.split() for line in out.splitlines() if line.startswith('ran ')]
+        return status, [row[1] for row in rows], {row[2] for row in rows}
+
+    assert run('--resume') == (1, [], set())
+    status, ran, seeds = run(fails=names[1], dies=names[3])
+    assert (status, ran, len(seeds)) == (9, names[:4], 1)
+    assert f'not passed in it: `{names[1]}`, `{names[3]}`' in page.read_text() and '1 passed, 1 failed' in page.read_text()
+    assert run('--resume', fails=names[1]) == (1, [names[1], *names[3:]], seeds)
+    assert run('--only', names[1]) == (0, [names[1]], seeds) and 'Every suite has passed' in page.read_text()
+    assert run('--resume') == (1, [], set())
+    # The results of the previous run do not count for a new one.
+    assert run(dies=names[0])[2] != seeds and 'Every suite has passed' not in page.read_text()
+    assert run('--resume')[:2] == (0, names)
+
+
+def test_clang_tidy_gets_the_changed_files(t, monkeypatch):
+    sources = write_tests(t, monkeypatch, {'a.c': '', 'b.c': '#include "m/b.h"\n', 'c.c': '#include "n/b.h"\n', 'm/b.h': ''})[:3]
+    t.run(['sh', '-c', 'git init -q && git add test && git -c user.name=t -c user.email=t@example.com commit -qm first'])
+    monkeypatch.setenv('CHECK_BASE', 'HEAD')
+    assert check.changed_sources(sources) == []
+    write_tests(t, monkeypatch, {'a.c': '\n', 'm/b.h': '\n'})
+    assert check.changed_sources(sources) == sources[:2]
+    monkeypatch.setenv('CHECK_BASE', 'unknown')
+    assert check.changed_sources(sources) == sources
+
+
+def test_exposed_fuzz_targets_get_most_of_the_time():
+    plan = fuzz.durations(fuzz.all_targets(), 1800)
+    assert sum(plan[name] for name in fuzz.EXPOSED) > 0.7 * sum(plan.values())
+    assert fuzz.durations(['hpack'], 600) == {'hpack': 600}
+
+
+def test_a_fuzz_finding_is_kept_until_it_is_fixed(t):
+    target = fuzz.Target('planted', t.dir, t.dir / 'store')
+    target.program.parent.mkdir(parents=True)
+
+    def passes(statement):
+        source = f'int LLVMFuzzerTestOneInput(const char *p, long n) {{ if (n > 0 && p[0] == 7) {{ {statement}; }} return 0; }}'
+        t.run(['clang', '-x', 'c', '-', '-fsanitize=fuzzer', '-o', str(target.program)], input=source)
+        return fuzz.run_target(target, 2, types.SimpleNamespace(seed=1, smoke=False))
+
+    assert not passes('__builtin_trap()')
+    [finding] = target.findings.iterdir()
+    assert not passes('__builtin_trap()') and f'Running: {finding}' in target.log.read_text()
+    for n in range(50):
+        (target.corpus / f'redundant{n}').write_text(f'{n}')
+    assert passes('') and not finding.exists()
+    kept = [path.read_bytes() for path in target.corpus.iterdir()]
+    assert len(kept) < 5 and any(data.startswith(b'\7') for data in kept), kept
