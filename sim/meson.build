@@ -19,22 +19,27 @@ if get_option('tests')
   simulator = executable('simulator', simulator_sources, include_directories: inc,
     dependencies: [machine_dep, restore_dep])
 
-  # Seeds 1 to 50 run in `make test`. CI adds one seed of every scenario and a determinism check. The rest is nightly.
+  # Seeds 1 to 50 run in `make test`, and the suite `sim` in CI. tools/run_tests.py --list names the tiers of the others.
   foreach first : range(1, 200, 25)
     test('sim-seeds-@0@'.format(first), simulator, args: ['--from', first.to_string(), '--count', '25'],
       suite: first <= 50 ? 'seeds' : 'sim-more', timeout: 1200)
   endforeach
-  test('sim-scenarios', simulator, args: ['--scenario', 'all'], suite: 'sim', timeout: 1200, priority: 1)
+  foreach scenario : ['crash-under-load', 'watch-resumed', 'auth-lagging-member', 'database-lost', 'quota', 'backed-up', 'wipes',
+      'membership-and-crashes', 'leases-leader-changes', 'version-upgrade']
+    test('sim-' + scenario, simulator, args: ['--scenario', scenario], suite: 'sim', timeout: 1200)
+  endforeach
+  test('sim-scenarios', simulator, args: ['--scenario', 'all'], suite: 'sim-scenarios', timeout: 1200, priority: 1)
   test('sim-scenarios-more', simulator, args: ['--scenario', 'all', '--from', '2', '--count', '4'], suite: 'sim-more',
     timeout: 2400, priority: 1)
-  test('sim-twice', simulator, args: ['--from', '1', '--count', '8', '--twice'], suite: 'sim',
-    timeout: 1200)
+  test('sim-twice', simulator, args: ['--from', '1', '--count', '2', '--twice'], suite: 'sim', timeout: 1200)
+  test('sim-twice-more', simulator, args: ['--from', '3', '--count', '6', '--twice'], suite: 'sim-scenarios', timeout: 1200)
 
   # The simulation of --join. `make sim-join` runs more wipes.
   self_replace = executable('self_replace',
     files('self_replace.c', 'self_replace_checker.c'),
     include_directories: inc, dependencies: machine_dep)
-  test('sim-join', self_replace, args: ['--wipes', '100', '--twice'], suite: 'sim', timeout: 1200)
+  test('sim-join', self_replace, args: ['--wipes', '20', '--twice'], suite: 'sim', timeout: 1200)
+  test('sim-join-more', self_replace, args: ['--wipes', '100', '--twice'], suite: 'sim-scenarios', timeout: 1200)
 
   # Mistakes with two clusters. `make sim-join` runs more seeds.
   two_clusters = executable('two_clusters', files('two_clusters.c'), include_directories: inc, dependencies: machine_dep)

@@ -49,9 +49,9 @@ DEBIAN_TESTING = 'test/package/debian_testing_test.py'
 SLOWEST = [*(f'test/interop/{name}_test.py' for name in ('side_by_side', 'cluster_side_by_side', 'mixed', 'diff_fuzz', 'diff_watch',
                                                          'standby_etcd')),
            *(f'test/e2e/{name}_test.py' for name in ('recovery_docs', 'restore_guard', 'bootstrap', 'page_repair', 'self_replace', 'operations',
-                                                     'backup_observed', 'standby', 'systemd', 'single_member'))]
+                                                     'backup_observed', 'standby', 'systemd', 'single_member', 'restore_command', 'tls'))]
 # The first suites leave CPU time unused. The second run beside them at a low priority.
-WAITING, COMPUTING = ['e2e-basic', 'e2e', 'etcd'], ['unit', 'seeds', 'sim', 'crash', 'check']
+WAITING, COMPUTING = ['e2e-basic', 'e2e', 'etcd'], ['unit', 'seeds', 'sim', 'crash', 'check', 'fuzz-smoke']
 SLOWDOWN = 10  # multiplies timeouts beside the end-to-end tests
 # Timeouts detect hangs. They are generous, because no test measures speed.
 HANG_S = 900
@@ -266,7 +266,7 @@ def etcd(r):
 
 def e2e_nightly(r):
     r.prepare('reference-programs')
-    return r.pytest(['test/e2e'], 'nightly', parallel=3, timeout_s=NIGHTLY_HANG_S)
+    return r.pytest(['test/e2e'], 'nightly', parallel=5, timeout_s=NIGHTLY_HANG_S)
 
 
 def etcd_nightly(r):

@@ -200,7 +200,7 @@ def table(verdicts, expectations):
 
 
 def closing_lines(verdicts):
-    """Returns the skips and counts in the form that `make nightly` reads. Expected failures count as skipped, not as passed."""
+    """Returns the skips and counts in the form that `make release-check` reads. Expected failures count as skipped, not as passed."""
     skips = [f'skipped: {v.suite} {v.test} is listed in test/conformance/expected.toml\n'
              for v in verdicts if v.state in ('skipped', 'expected failure')]
     return ''.join(skips) + f'{count(verdicts, "passed")} passed, {count(verdicts, "unexpected")} failed, {len(skips)} skipped'

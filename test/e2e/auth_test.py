@@ -11,6 +11,8 @@ import subprocess
 import threading
 import time
 
+import pytest
+
 import h2raw
 from accounts import ALICE, ARGS, DENIED, EMPTY, ROOT, expect_error, populate
 from api import METHODS, op_put
@@ -262,6 +264,7 @@ def test_what_a_caller_without_a_user_can_do(t):
         assert allowed == expected
 
 
+@pytest.mark.nightly
 def test_certificate_while_users_change(t):
     """The user is resolved at one auth revision and authorized at apply time, possibly at a later one. cairnctl then
     retries.

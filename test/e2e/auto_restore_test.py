@@ -10,6 +10,8 @@ import signal
 import time
 from pathlib import Path
 
+import pytest
+
 from backups import Writer, fast_cluster, key_pair, newest, wait_for_revision
 from cairn_test import HANG_S, Skip, until
 from cluster import https_get, lose
@@ -70,6 +72,7 @@ def test_restore_after_losing_all_disks(t):
     c.wait()
 
 
+@pytest.mark.nightly
 def test_restore_must_be_requested(t):
     c, url = fast_cluster(t, size=1)
     m = c.members[0]
@@ -103,6 +106,7 @@ def test_unreachable_repository_fails_the_first_start(t):
     m.stop()
 
 
+@pytest.mark.nightly
 def test_encrypted(t):
     crt, key = key_pair(t, 'safe', ['rsa:2048'])
     c, url = fast_cluster(t, size=1)
@@ -129,6 +133,7 @@ def test_encrypted(t):
     m.stop()
 
 
+@pytest.mark.nightly
 def test_users_are_restored(t):
     c, url = fast_cluster(t, size=1)
     m = c.members[0]
@@ -166,6 +171,7 @@ def test_no_restore_while_the_cluster_runs(t):
     c.assert_equal()
 
 
+@pytest.mark.nightly
 def test_a_replaced_member_joins_after_a_partition(t):
     c, _ = fast_cluster(t)
     c.start().ctl('backup', 'wait')
@@ -217,6 +223,7 @@ def test_a_surviving_member_aborts_the_restore(t):
         assert not m.data_dir.exists()
 
 
+@pytest.mark.nightly
 def test_membership_comes_from_the_backup(t):
     c, url = fast_cluster(t, size=1)
     m = c.members[0]
@@ -230,6 +237,7 @@ def test_membership_comes_from_the_backup(t):
     assert c.ctl('get', 'a', '--print-value-only')[0].strip() == '1'
 
 
+@pytest.mark.nightly
 def test_sighup_before_serving(t):
     """The member survives while it waits for a restore or for a quorum, and reloads when it serves."""
     c, url = fast_cluster(t)
@@ -270,6 +278,7 @@ def test_sigterm_stops_a_waiting_member_with_pid_1(t):
         assert m.process.wait(HANG_S) == 128 + signo
 
 
+@pytest.mark.nightly
 def test_restore_without_a_lost_machine(t):
     c, url = fast_cluster(t)
     c.start()

@@ -3,6 +3,8 @@
 import re
 import time
 
+import pytest
+
 from backups import cluster, key_pair, start_with_backup
 
 
@@ -48,6 +50,7 @@ def test_restore_to_a_directory_with_a_trailing_slash(t):
     assert not list(t.dir.glob('*.point.db'))
 
 
+@pytest.mark.nightly
 def test_relative_times(t):
     s, _ = start_with_backup(t)
     s.ctl('put', 'a', 'old')
@@ -64,6 +67,7 @@ def test_relative_times(t):
         assert rc != 0 and text in err, (to, err)
 
 
+@pytest.mark.nightly
 def test_rollback_after_a_revision_bump(t):
     """Each bump leaves a record with an empty key in the database."""
     s = t.server().start()

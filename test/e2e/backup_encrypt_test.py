@@ -6,6 +6,8 @@ import json
 import shutil
 import time
 
+import pytest
+
 from backups import fast_cluster, key_pair, newest, put, utl, wait_for_revision
 from cairn_test import HANG_S, Skip, until
 
@@ -89,6 +91,7 @@ def test_never_falls_back_to_plaintext(t):
     s.stop()
 
 
+@pytest.mark.nightly
 def test_member_without_the_setting_does_not_upload(t):
     crt, key = key_pair(t, 'safe', ['rsa:2048'])
     c, url = fast_cluster(t)

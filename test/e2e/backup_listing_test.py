@@ -5,6 +5,8 @@ revision.
 import re
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from backups import put, repository, server, utl
 from cairn_test import until
 from tiny_s3 import KEYS, TinyS3
@@ -39,6 +41,7 @@ SERVERS = {
 }
 
 
+@pytest.mark.nightly
 def test_s3_listing_is_complete_or_an_error(t):
     source = TinyS3(t)
     s = server(t, source.url)
@@ -69,6 +72,7 @@ def test_s3_listing_is_complete_or_an_error(t):
         assert not (t.dir / f'{name}.db').exists()
 
 
+@pytest.mark.nightly
 def test_a_broken_link_does_not_hide_objects(t):
     """The target of a link may be on a volume that is not mounted."""
     path, url = repository(t)

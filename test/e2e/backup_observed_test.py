@@ -100,6 +100,7 @@ def test_another_member_takes_over_from_a_frozen_uploader(t, freezable_dir):
     assert keys(restored(t, url)) == ['after', 'before']
 
 
+@pytest.mark.nightly
 def test_a_member_that_sees_an_outdated_copy_is_reported(t):
     path, url = repository(t)
     c = Cluster(t, args=['--backup-interval', '1s'])
@@ -133,6 +134,7 @@ def test_status_without_quorum_shows_what_the_repository_holds(t):
     assert not found['is_green'] and keys(restored(t, url)) == ['a', 'b', 'c']
 
 
+@pytest.mark.nightly
 def test_an_invalid_segment_is_not_forgotten(t):
     path, url = repository(t)
     s = server(t, url).start()
@@ -251,6 +253,7 @@ def test_an_outvoted_member_reports_it(t):
     assert not bases(path)
 
 
+@pytest.mark.nightly
 def test_a_disputed_member_starts_no_base_backup(t):
     path, url = repository(t)
     c = Cluster(t).start()
@@ -270,6 +273,7 @@ def test_a_disputed_member_starts_no_base_backup(t):
     assert value(restored(t, url), 'k') == VALUE
 
 
+@pytest.mark.nightly
 @CORRUPTIONS
 def test_uploads_of_a_diverged_member_are_distrusted(t, corrupt):
     path, url = repository(t)
@@ -297,6 +301,7 @@ def test_uploads_of_a_diverged_member_are_distrusted(t, corrupt):
         assert keys(restored(t, url, '--to', suspect)) == ['a', 'b', 'k']
 
 
+@pytest.mark.nightly
 def test_a_divergence_during_an_outage_is_not_forgotten(t):
     path, url = repository(t)
     c = cluster(t, url)
@@ -345,6 +350,7 @@ def write_backlog(s, name):
         s.ctl('put', f'{name}{i}', input=os.urandom(1 << 20).hex()[:1400000])
 
 
+@pytest.mark.nightly
 def test_users_inside_an_outage_with_a_backlog(t):
     path, url = repository(t)
     s = server(t, url).start()
@@ -373,6 +379,7 @@ def test_users_inside_an_outage_with_a_backlog(t):
     assert 'z4' in keys(restored(t, url, '--to', with_mallory, '--without-auth'))
 
 
+@pytest.mark.nightly
 def test_users_and_leases_of_an_idle_cluster(t):
     """None of the changes creates a revision, and the status must not cover them before they are uploaded."""
     path, url = repository(t)
@@ -399,6 +406,7 @@ def test_users_and_leases_of_an_idle_cluster(t):
 
 # ---- a member's clock never orders anything ----
 
+@pytest.mark.nightly
 def test_one_start_with_the_clock_an_hour_behind(t):
     _, url = repository(t)
     s = server(t, url).start()
@@ -417,6 +425,7 @@ def test_one_start_with_the_clock_an_hour_behind(t):
     assert keys(restored(t, url, '--to', during)) == ['a', 'b', 'c']
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('seconds', [-1.8, pytest.param(1.8, marks=pytest.mark.nightly)])
 def test_a_restore_by_time_is_never_late(t, seconds):
     _, url = repository(t)
@@ -432,6 +441,7 @@ def test_a_restore_by_time_is_never_late(t, seconds):
     assert keys(restored(t, url, '--to', rfc3339(target))) == ['kept']
 
 
+@pytest.mark.nightly
 def test_wait_notices_a_deleted_base_backup(t):
     path, url = repository(t)
     s = server(t, url).start()

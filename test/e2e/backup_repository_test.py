@@ -13,6 +13,8 @@ import stat
 import subprocess
 import threading
 
+import pytest
+
 from backups import cluster, start_with_backup, utl
 from cairn_test import HANG_S, ROOT, Skip, free_port, until
 from tiny_s3 import KEYS, TinyS3
@@ -64,6 +66,7 @@ def test_a_private_directory_stays_private(t):
     assert [stat.S_IMODE(f.stat().st_mode) for f in (newest, newest.parent)] == [0o600, 0o700]
 
 
+@pytest.mark.nightly
 def test_links_inside_are_not_followed(t):
     s, url = start_with_backup(t)
     s.ctl('put', 'a', '1')
@@ -151,6 +154,7 @@ def ls(t, url, **env):
     return rc, err
 
 
+@pytest.mark.nightly
 def test_https_proxy_and_ca_bundle(t):
     certs = t.dir / 'certs'
     subprocess.run([str(ROOT / 'tools' / 'certs.sh'), str(certs), ''], check=True)

@@ -58,6 +58,7 @@ def expect_everywhere(members, names):
         assert [m.get(probe)[0] for probe in ('/health', '/livez', '/readyz')] == [200] * 3
 
 
+@pytest.mark.nightly
 def test_a_body_limit_stops_only_base_backups(t):
     """nginx's default limit: small change log objects pass, a large base backup does not."""
     s3 = TinyS3(t)
@@ -128,6 +129,7 @@ def test_the_share_is_unmounted(t):
     m.ctl('backup', 'get', 'point.db', url)
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('method', ['force-new-cluster', 'snapshot'])
 def test_the_cluster_starts_from_older_data(t, method):
     c, url = cluster(t, interval_s=1, size=1)
@@ -190,6 +192,7 @@ def test_one_member_can_read_but_not_write(t):
     until('no-access is reported', lambda: problems(c.members[0]) == {('no-access', idle.name)}, secs=30)
 
 
+@pytest.mark.nightly
 def test_verified_under_steady_writes(t):
     """An upload takes longer than the interval, so one is in flight when the quorum hash arrives."""
     s3 = TinyS3(t)
@@ -202,6 +205,7 @@ def test_verified_under_steady_writes(t):
     assert status(c.members[0])[1]['checked']['found'] == 'equal'
 
 
+@pytest.mark.nightly
 def test_lag_includes_the_backlog(t):
     """The backlog needs several segments. A segment that was built just now does not make its records recent."""
     s3 = TinyS3(t)
@@ -300,6 +304,7 @@ def test_a_report_from_before_the_command_is_not_evidence(t):
     assert problems(leader) == {('no-response', other.name)}
 
 
+@pytest.mark.nightly
 def test_a_change_of_uploader_is_not_an_alarm(t):
     c, _ = cluster(t, interval_s=3600)
     c.start()
@@ -315,6 +320,7 @@ def test_a_change_of_uploader_is_not_an_alarm(t):
         assert rc == 0, report
 
 
+@pytest.mark.nightly
 def test_wait_does_not_wait_for_the_interval(t):
     c, url = cluster(t, interval_s=3600)
     c.start()

@@ -103,6 +103,7 @@ def put_object(s, path, owner=None, **fields):
     put(s, f'/registry/{path}', json.dumps({'metadata': metadata, **fields}))
 
 
+@pytest.mark.nightly
 def test_order_and_losses_of_a_namespace(t):
     s, _ = start_with_backup(t)
     order = ['example.com/widgets/prod/w', 'statefulsets/prod/db', 'persistentvolumeclaims/prod/data', 'namespaces/prod']
@@ -128,6 +129,7 @@ def test_order_and_losses_of_a_namespace(t):
     assert [written[revision] for revision in sorted(written)][1:] == [f'/registry/{path}' for path in order]
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('command', (['undelete', '--prefix=/registry/'], ['rollback']))
 def test_encrypted_objects_need_stopped_controllers(t, command):
     s, url = start_with_backup(t)
@@ -227,6 +229,7 @@ def test_roll_back_in_place(t):
     assert s.json('get', 'a')['header']['revision'] > rev
 
 
+@pytest.mark.nightly
 def test_interrupted_rollback_can_be_repeated(t):
     s, url = start_with_backup(t)
     put_many(s, ((f'k{i:05}', 'x' * 200) for i in range(20000)))
@@ -248,6 +251,7 @@ def test_interrupted_rollback_can_be_repeated(t):
     assert not (t.dir / 'backup-undo.tmp').exists()
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('overwrites', (False, True))
 def test_concurrent_writes_are_preserved(t, overwrites):
     """Another client writes between the comparison and the update. The command blocks there because its output is
@@ -278,6 +282,7 @@ def test_concurrent_writes_are_preserved(t, overwrites):
     assert {(base64.b64decode(k).decode(), base64.b64decode(v).decode()) for k, v in state(s, 'k')} == want
 
 
+@pytest.mark.nightly
 def test_bad_input(t):
     s, url = start_with_backup(t)
     wait_for_revision(t, url, put(s, 'a', '1'))

@@ -7,6 +7,8 @@ import json
 import re
 import shutil
 
+import pytest
+
 from backups import newest, utl, wait_for_revision
 from cairn_test import until
 from cluster import Cluster
@@ -97,6 +99,7 @@ def test_uploader_failover(t):
     check_uploader_failover(t, is_tls=False)
 
 
+@pytest.mark.nightly
 def test_uploader_failover_over_tls(t):
     check_uploader_failover(t, is_tls=True)
 

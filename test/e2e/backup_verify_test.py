@@ -7,6 +7,8 @@ import pathlib
 import re
 import shutil
 
+import pytest
+
 from backups import cluster, key_pair, utl, wait_for_revision
 from cairn_test import HANG_S, until
 
@@ -47,6 +49,7 @@ def test_automatic_verification_and_corrupt_segment(t):
     assert list(repository.glob('*/check/*-differs'))
 
 
+@pytest.mark.nightly
 def test_the_next_status_shows_the_result_of_a_check(t):
     c, url = cluster(t)
     repository = pathlib.Path(url[len('file://'):])
@@ -61,6 +64,7 @@ def test_the_next_status_shows_the_result_of_a_check(t):
     assert rc != 0 and {'corrupt', 'no-recovery-point'} & {f['problem'] for f in json.loads(out)['findings']}, out
 
 
+@pytest.mark.nightly
 def test_blocked_verification_is_repeated_when_the_cause_is_removed(t):
     repository = t.dir / 'store'
     s = t.server().start()
@@ -79,6 +83,7 @@ def test_blocked_verification_is_repeated_when_the_cause_is_removed(t):
     s.until('a result', lambda: list(repository.glob('*/check/*-equal')) and not is_blocked(), 2 * HANG_S)
 
 
+@pytest.mark.nightly
 def test_without_the_key_only_checksums_are_verified(t):
     crt, key = key_pair(t, 'safe', ['rsa:2048'])
     repository = t.dir / 'store'
@@ -104,6 +109,7 @@ def test_without_the_key_only_checksums_are_verified(t):
     assert rc == 1 and last.name in err and 'checksum mismatch' in err, err
 
 
+@pytest.mark.nightly
 def test_a_removed_base_backup_is_replaced(t):
     c, url = cluster(t, size=1)
     repository = pathlib.Path(url[len('file://'):])

@@ -58,6 +58,7 @@ def test_concurrent_commands_create_one_cluster(t):
     assert cluster_id(c) != first and c.ctl('get', 'a')[0] == ''
 
 
+@pytest.mark.nightly
 def test_member_check(t):
     c = start_all(JoinCluster(t))
     first, *others = c.members
@@ -94,6 +95,7 @@ def test_single_member_without_tls(t, pin):
         assert etcd.ctl('get', 'a', '--print-value-only')[0] == '1\n'
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('victim', [0, 1], ids=['requested', 'other'])
 @pytest.mark.parametrize('is_wiped', [False, True], ids=['killed', 'wiped'])
 @pytest.mark.parametrize('failpoint', ['joinAfterBootstrapStaged', 'joinBeforeBootstrapStart'])
@@ -114,6 +116,7 @@ def test_machine_dies_during_the_bootstrap(t, failpoint, is_wiped, victim):
     c.assert_equal()
 
 
+@pytest.mark.nightly
 def test_refusals_change_nothing(t):
     c = JoinCluster(t)
     m1, m2, m3 = c.members
@@ -145,6 +148,7 @@ def test_refusals_change_nothing(t):
     assert_all_wait(c, 'run `cairnctl bootstrap`')
 
 
+@pytest.mark.nightly
 def test_repository_that_was_just_mounted_prevents_a_new_cluster(t):
     c = with_backup(t)
     for m in c.members:
@@ -167,6 +171,7 @@ def test_requested_restore_prevents_a_new_cluster(t, flag):
     assert 'is requested, but that repository is empty' in c.ctl('bootstrap', '--wait=2s', ok=False)[1]
 
 
+@pytest.mark.nightly
 def test_same_settings_restore_a_lost_cluster(t):
     c = with_backup(t)
     first = cluster_id(c)
@@ -184,6 +189,7 @@ def test_same_settings_restore_a_lost_cluster(t):
     assert cluster_id(c) != first and c.ctl('get', 'a', '--print-value-only')[0] == '1\n'
 
 
+@pytest.mark.nightly
 def test_restore_is_abandoned_when_the_cluster_returns(t):
     c = with_backup(t)
     before = c.listed()
@@ -199,6 +205,7 @@ def test_restore_is_abandoned_when_the_cluster_returns(t):
     assert m3.ctl('get', 'b', '--print-value-only')[0] == '2\n'
 
 
+@pytest.mark.nightly
 def test_machine_that_is_not_in_the_backup_joins_afterward(t):
     c = with_backup(t)
     for m in c.members:
@@ -210,6 +217,7 @@ def test_machine_that_is_not_in_the_backup_joins_afterward(t):
     assert c.members[4].ctl('get', 'a', '--print-value-only')[0] == '1\n'
 
 
+@pytest.mark.nightly
 def test_list_without_a_running_member_joins_through_the_backup(t):
     """The cluster has grown since the machine's list was written."""
     c = with_backup(t)
@@ -220,6 +228,7 @@ def test_list_without_a_running_member_joins_through_the_backup(t):
     assert m.log().count('restored from the backup') == 1
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('has_join', [True, False])
 def test_volume_that_returns_during_a_restore_is_used(t, has_join):
     c = with_backup(t)

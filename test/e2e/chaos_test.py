@@ -64,6 +64,7 @@ def loop_attachment(device):
     return read(f'/sys/block/{device}/loop/backing_file') and read(f'/sys/block/{device}/diskseq')
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('signal_number', [signal.SIGTERM, signal.SIGKILL], ids=['SIGTERM', 'SIGKILL'])
 def test_signal_during_a_freeze_leaves_nothing(t, chaos, signal_number):
     process = start(t, chaos, '-only', 'disk-frozen', '-duration', '5m')

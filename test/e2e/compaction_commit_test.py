@@ -5,9 +5,12 @@ is.
 import threading
 import time
 
+import pytest
+
 VALUES, VALUE = 100, 1 << 20  # three times LIMIT_COMMIT_LEAVES_BYTES
 
 
+@pytest.mark.nightly
 def test_large_values_with_concurrent_readers(t):
     s = t.server(args=['--backend-batch-interval', '1h']).start()
     for _ in range(VALUES):

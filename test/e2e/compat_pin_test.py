@@ -85,6 +85,7 @@ def test_pin_is_never_dropped_silently(t):
     assert not s.data_dir.exists()
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('is_in_wal_only', [False, True])
 @pytest.mark.parametrize('first, second, advice', [
     ('3.7', '3.6', 'downgrade enable 3.6'),
@@ -296,6 +297,7 @@ def test_backup_restore_uses_the_pin(t):
     assert rc == 1 and 'pinned to 3.6' in log and not (t.dir / 'new').exists(), log
 
 
+@pytest.mark.nightly
 def test_status_of_3_5_with_a_login_and_a_dead_endpoint(t):
     s = t.server(args=['--bcrypt-cost=4']).start()  # the login must fit into the timeout that the dead endpoint uses up
     for command in ('user add root:p', 'user grant-role root root', 'auth enable'):

@@ -126,6 +126,7 @@ def test_expiring_certificate(t):
     assert 'expires in 5 days' in expect_condition(s, 'certificate_renewal_urgent')[0]['what']
 
 
+@pytest.mark.nightly
 def test_leader_changes_and_a_pause(t):
     c = Cluster(t, size=2).start()
     for _ in range(4):

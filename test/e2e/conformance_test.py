@@ -11,6 +11,8 @@ sys.path.append(str(ROOT / 'test' / 'conformance'))
 import run
 import verdict
 
+pytestmark = pytest.mark.nightly
+
 LISTED = '''
 [[e2e]]
 tests = ["TestA/slow"]

@@ -82,6 +82,7 @@ def limited(t):
     return path
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('state', STATES)
 def test_member(t, conns, state):
     s = t.server(binary=limited(t)).start()

@@ -151,6 +151,7 @@ def test_kubernetes_values(t, version):
     b.wait_text('is the only voting member')
 
 
+@pytest.mark.nightly
 def test_overview(t):
     c = Cluster(t).start()
     leader = c.leader()
@@ -179,6 +180,7 @@ def test_overview(t):
     b.wait_text('no server is listening', '.findings')
 
 
+@pytest.mark.nightly
 def test_history_version_and_recovery_window(t):
     """The charts include writes from before the page was opened."""
     (t.dir / 'repository').mkdir()

@@ -5,6 +5,8 @@ import os
 import shutil
 import subprocess
 
+import pytest
+
 from cairn_test import HANG_S, Skip, read_existing, until
 
 
@@ -83,6 +85,7 @@ def test_a_volume_for_the_log(t):
         assert '0000000000000000-0000000000000000.wal' in out and 'lost+found' in out, out
 
 
+@pytest.mark.nightly
 def test_linked_wal_segments_are_not_recycled(t):
     """WAL segments are recycled, but not one that is hard-linked (`cp -al`) or was replaced by a symbolic link."""
     s = t.server(args=['--max-wals', '2', '--snapshot-count', '5']).start()

@@ -7,6 +7,8 @@ import json
 import shlex
 import shutil
 
+import pytest
+
 import bolt_file
 from api import field
 from bolt_file import PAGE, db, wipe
@@ -105,6 +107,7 @@ def test_two_at_once(t):
     assert c.json('get', 'before/', '--prefix', '--limit', '1')['count'] > KEYS // 2
 
 
+@pytest.mark.nightly
 def test_unreadable_meta_pages_need_a_quorum(t):
     """Only this member and the one that is down have the last write, and this member's WAL might have lost it."""
     c = Cluster(t).start()
@@ -131,6 +134,7 @@ def test_a_running_member_rejects_a_database(t):
     assert 'changed leader' not in target.log() and not list(target.data_dir.glob('member/snap/*.snap.db'))
 
 
+@pytest.mark.nightly
 def test_no_peer_is_reachable(t):
     c, m = stopped(t)
     for other in c.members[1:]:

@@ -108,6 +108,7 @@ def check_recovery(t, ctl, restore):
     c.assert_equal()
 
 
+@pytest.mark.nightly
 def test_recovery_with_debian_etcdctl(t):
     check_recovery(t, 'debian-etcdctl', 'debian-etcdctl')
 
@@ -116,6 +117,7 @@ def test_recovery_with_cairnctl(t):
     check_recovery(t, 'cairnctl', 'cairnctl')
 
 
+@pytest.mark.nightly
 def test_recovery_with_cairnutl(t):
     check_recovery(t, 'cairnctl', 'cairnutl')
 
@@ -186,6 +188,7 @@ def check_revision_bump(t, tool):
     c.assert_equal()
 
 
+@pytest.mark.nightly
 def test_revision_bump_with_cairnutl(t):
     check_revision_bump(t, t.bin('cairnutl'))
 

@@ -10,6 +10,8 @@ import threading
 import time
 import urllib.request
 
+import pytest
+
 from cairn_test import HANG_S, Skip, free_port, until
 from cluster import Cluster
 from conditions import expect_condition
@@ -57,6 +59,7 @@ def test_idle_member_reports_a_disk_stall(t):
     assert [line for line in s.get('/metrics')[1].splitlines() if line.startswith('cairn_disk')][0].endswith(' 0')
 
 
+@pytest.mark.nightly
 def test_stalled_idle_leader_transfers_leadership(t):
     c = Cluster(t, 3)
     for m in c.members:
@@ -71,6 +74,7 @@ def test_stalled_idle_leader_transfers_leadership(t):
     until('the value', lambda: leader.ctl('get', 'a', '--print-value-only', '--consistency', 's')[0] == '1\n')
 
 
+@pytest.mark.nightly
 def test_snapshot_save_skips_a_stalled_member(t):
     """The stalled member is the first endpoint, and its status shows a follower that is only a few entries behind."""
     c = Cluster(t, 3)
@@ -97,6 +101,7 @@ def test_snapshot_save_skips_a_stalled_member(t):
     stalled.kill()
 
 
+@pytest.mark.nightly
 def test_cpu_starvation_is_reported(t):
     """The process is paused most of the time. It still responds but reports that it is not ready."""
     s = t.server().start()

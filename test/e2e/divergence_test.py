@@ -74,6 +74,7 @@ def test_a_diverged_member_stops_serving_until_it_is_resynced(t):
     expect_cleared(witness, 'data_disputed')
 
 
+@pytest.mark.nightly
 def test_disputed_data_is_not_copied(t):
     c = Cluster(t, args=['--snapshot-count', '10', '--snapshot-catchup-entries', '1']).start()
     c.ctl('put', 'k', VALUE)
@@ -99,6 +100,7 @@ def test_disputed_data_is_not_copied(t):
     assert base64.b64encode(VALUE.encode()).decode() in get(late)
 
 
+@pytest.mark.nightly
 def test_a_diverged_member_does_not_dispute_a_correct_one(t):
     c = Cluster(t).start()
     c.ctl('put', 'k', VALUE)
@@ -121,6 +123,7 @@ def test_a_diverged_member_does_not_dispute_a_correct_one(t):
     c.wait([diverged, correct]).assert_equal([diverged, correct])
 
 
+@pytest.mark.nightly
 def test_removing_the_wrong_member_ends_a_dispute(t):
     c = Cluster(t, size=2, args=['--snapshot-count', '10', '--snapshot-catchup-entries', '1']).start()
     c.ctl('put', 'k', VALUE)
@@ -145,6 +148,7 @@ def test_removing_the_wrong_member_ends_a_dispute(t):
     c.wait().assert_equal()
 
 
+@pytest.mark.nightly
 def test_divergence_is_recorded_on_a_full_disk(t):
     if t.run(['unshare', '-m', 'true'], ok=False)[2] != 0:
         raise Skip('no mount namespaces here')

@@ -257,6 +257,7 @@ def test_different_member_lists(t):
         assert f'is not a member according to {m1.url}, but a voter according to' in what, what
 
 
+@pytest.mark.nightly
 def test_restore_in_progress(t):
     c, _ = fast_cluster(t, is_tls=True)
     c.start().ctl('backup', 'wait')

@@ -7,6 +7,8 @@ import threading
 import time
 import traceback
 
+import pytest
+
 import failover
 import history
 import network
@@ -53,6 +55,7 @@ def test_a_dead_leader_is_replaced_before_the_election_timeout(t):
     clients.stop()
 
 
+@pytest.mark.nightly
 def test_no_write_through_a_follower_fails_when_the_leader_does(t):
     c = Cluster(t)
     with network.Network(c) as net:
@@ -100,10 +103,12 @@ def full_disk(t, of_leader):
     print(f'full disk: no write for {seconds:.2f} s; {m.name} {"exited and was restarted" if c.had_ended else "kept running"}')
 
 
+@pytest.mark.nightly
 def test_full_disk_of_the_leader(t):
     full_disk(t, of_leader=True)
 
 
+@pytest.mark.nightly
 def test_full_disk_of_a_follower(t):
     full_disk(t, of_leader=False)
 
@@ -133,11 +138,13 @@ def catch_up_log(t, args):
     return m.log()[before:]
 
 
+@pytest.mark.nightly
 def test_down_for_30000_writes_by_log(t):
     log = catch_up_log(t, ['--snapshot-count=100000'])
     assert 'applied snapshot' not in log
 
 
+@pytest.mark.nightly
 def test_down_for_30000_writes_by_snapshot(t):
     log = catch_up_log(t, ['--snapshot-count=1000', '--snapshot-catchup-entries=500'])
     assert 'applied snapshot' in log
@@ -211,6 +218,7 @@ def run_in_parallel(t, parts):
     assert not failures, '\n'.join(failures)
 
 
+@pytest.mark.nightly
 def test_without_quorum_or_leader(t):
     run_in_parallel(t, {'follower-left': lambda subtest: two_down(subtest, keep_leader=False),
                  'leader-left': lambda subtest: two_down(subtest, keep_leader=True)})

@@ -4,6 +4,8 @@ acknowledged write.
 import subprocess
 import time
 
+import pytest
+
 from cairn_test import HANG_S, ROOT, free_port, until
 from cluster import Cluster
 from process_faults import failpoint_request
@@ -130,6 +132,7 @@ def crash_at(s, name, *trigger):
     assert s.ctl('get', 'acknowledged', '--print-value-only')[0] == name + '\n'
 
 
+@pytest.mark.nightly
 def test_crash_at_each_failpoint(t):
     s = start_with_failpoints(t)
     for name in BY_PUT:
@@ -177,6 +180,7 @@ def crash_during_snapshot(t, name):
         m.kill()
 
 
+@pytest.mark.nightly
 def test_crash_during_snapshot_install(t):
     for name in BY_SNAPSHOT:
         crash_during_snapshot(t.part(name), name)

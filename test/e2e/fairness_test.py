@@ -7,6 +7,8 @@ import gzip
 import os
 import threading
 
+import pytest
+
 import h2raw as h2
 from abuse import ALL_EXIST, HASH, LARGEST_VALUE, MANY, PUT, RANGE, SNAPSHOT, TXN, bombs, fill, put, send_many
 from api import WATCH, create_watch, op_range, pb, txn
@@ -64,6 +66,7 @@ def assert_leader_unchanged(c, leader, term):
     assert term_of(c) == term and c.leader() is leader
 
 
+@pytest.mark.nightly
 def test_lists_and_transactions(t):
     """Sends sorted lists, counts at old revisions, and transactions with many ranges and compares to the leader."""
     c, leader, term = filled(t)
@@ -167,6 +170,7 @@ def test_watches_of_large_keys(t):
     p.close()
 
 
+@pytest.mark.nightly
 def test_watchers_that_never_read(t):
     """300 watchers do not read their 30 MB of events. Each uses little memory, and a reading watcher gets all
     events.
@@ -188,6 +192,7 @@ def test_watchers_that_never_read(t):
         p.close()
 
 
+@pytest.mark.nightly
 def test_hash_flood(t):
     """Each HashKV scans all keys, and the flood exceeds the limit of in-flight requests."""
     c, leader, term = filled(t)

@@ -68,6 +68,7 @@ def assert_backup_is_sound(c):
     assert objects and not any(objects.values()), objects
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('pin', [pytest.param(None, marks=pytest.mark.nightly), '3.5'])
 def test_restored_cluster_replaces_a_member_and_is_restored_again(t, pin):
     c = JoinCluster(t, args=encrypted_backup(t) + ([f'--compatibility-version={pin}'] if pin else []))
@@ -123,6 +124,7 @@ def install_credentials(c):
     return directory
 
 
+@pytest.mark.nightly
 def test_standby_follows_through_a_ca_rotation(t):
     """Follows "Rotate the CAs" in docs/how-to/second-site.md."""
     c = JoinCluster(t, size=1, args=['--bcrypt-cost=4'])
@@ -150,6 +152,7 @@ def test_standby_follows_through_a_ca_rotation(t):
     assert_backup_is_sound(c)
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('is_forced', [pytest.param(False, marks=pytest.mark.nightly), True], ids=['planned', 'forced'])
 def test_promoted_standby_grows_replaces_itself_and_is_restored(t, is_forced):
     c = JoinCluster(t, size=1, args=['--bcrypt-cost=4', '--compatibility-version=3.6'])

@@ -7,6 +7,8 @@ import time
 import urllib.error
 import urllib.request
 
+import pytest
+
 from cairn_test import HANG_S, Skip, b64, until
 from cluster import Cluster
 from conditions import active_conditions, expect_cleared, expect_condition
@@ -82,6 +84,7 @@ def recovers(s):
     return free_bytes(s) - before
 
 
+@pytest.mark.nightly
 def test_no_space_for_the_leaders_snapshot(t):
     c = Cluster(t, args=['--snapshot-count', '10', '--snapshot-catchup-entries', '1'])
     small, *others = c.members
@@ -106,6 +109,7 @@ def test_no_space_for_the_leaders_snapshot(t):
     c.wait().assert_equal()
 
 
+@pytest.mark.nightly
 def test_database_on_its_own_disk(t):
     s = on_small_disk(t, 24, '--wal-dir', str(t.dir / 'wal'))
     fill(s, 4000, 2)
@@ -123,6 +127,7 @@ def test_database_and_wal_on_one_disk(t):
     recovers(s)
 
 
+@pytest.mark.nightly
 def test_more_tombstones_than_space(t):
     s = on_small_disk(t, 8, '--wal-dir', str(t.dir / 'wal'))
     fill(s, 1, 100)
@@ -150,6 +155,7 @@ def test_another_program_fills_the_disk(t):
     s.ctl('defrag')
 
 
+@pytest.mark.nightly
 def test_reported_size_after_a_restart(t):
     s = t.server().start()
     for i in range(80):

@@ -12,6 +12,8 @@ import subprocess
 import threading
 import time
 
+import pytest
+
 from cairn_test import HANG_S, b64, free_port, until
 from cluster import Cluster
 from http_raw import Request, post, request
@@ -167,6 +169,7 @@ def rss(s):
     return int(re.search(r'VmRSS:\s+(\d+)', text).group(1)) * 1024
 
 
+@pytest.mark.nightly
 def test_slow_reader(t):
     """Unread large responses use little memory and arrive complete when the client reads them."""
     s = t.server(args=['--max-request-bytes', str(4 * MB)]).start()

@@ -24,6 +24,7 @@ def stack(t):
         yield stack
 
 
+@pytest.mark.nightly
 def test_late_dns_answers_are_used(t, stack):
     assert gray_failures.first_name_server_silent(Lab(t, stack)).startswith('back')
 
@@ -54,6 +55,7 @@ def test_a_removed_name_admits_no_peer(t, stack):
     lab.leader.wait_for_log('does not match any of DNSNames')
 
 
+@pytest.mark.nightly
 def test_addresses_are_raced(t, stack):
     assert 'not back' not in gray_failures.ipv6_dropped(Lab(t, stack))
 
@@ -71,6 +73,7 @@ def test_renewals_need_no_new_connection(t, stack):
         assert 'lease not found' in lab.run('lease', 'keep-alive', '--once', lease, ok=False)[1]
 
 
+@pytest.mark.nightly
 def test_a_blocked_log_delays_nothing_and_counts_its_losses(t):
     s = t.server(args=['--log-outputs', str(pipe := t.dir / 'log.pipe'), '--log-level=debug'])
     os.mkfifo(pipe)
@@ -87,6 +90,7 @@ def test_a_blocked_log_delays_nothing_and_counts_its_losses(t):
         assert s.stop() == -signal.SIGTERM
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('endpoint, stage', [('silent.example:1', 'DNS lookup: timed out'), ('missing.example:1', 'DNS lookup: no such host'),
                                              ('127.0.0.1:1', 'connect: timed out'), ('https://127.0.0.1:{}', 'TLS handshake: timed out')])
 def test_errors_name_the_stage(t, stack, endpoint, stage):

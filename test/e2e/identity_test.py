@@ -46,6 +46,7 @@ def test_ready_means_voter(t):
     assert member_id != before[m.peer_url][0] and not is_learner
 
 
+@pytest.mark.nightly
 def test_copied_and_swapped_disks_are_refused(t):
     c = bootstrapped(t)
     _, m2, m3 = c.members
@@ -103,6 +104,7 @@ def test_contradictory_settings(t):
     assert rc_and_text[2] == 1 and 'omits members of the cluster: m1' in rc_and_text[1], rc_and_text
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('has_wal_dir', [pytest.param(False, marks=pytest.mark.nightly), True])
 def test_snapshot_restore_at_a_slow_pace(t, has_wal_dir):
     """The first user's procedure. The first two machines replace the third before its turn."""

@@ -8,6 +8,8 @@ import json
 import os
 import random
 
+import pytest
+
 from api import AUTH, ELECTION, KV, LEASE, LOCK, MAINTENANCE, compare, encode, field, fields, op_delete, op_put, op_range, op_txn, tree, txn
 from grpc_client import Client, user
 from http_raw import post
@@ -91,6 +93,7 @@ def without_ids(outcome):
             for m in (result if isinstance(result, list) else [result])]
 
 
+@pytest.mark.nightly
 def test_random_requests(t):
     a, b = start_pair(t)
     callers = list(zip(prepare(a, [(key, BIG) for key in SECRETS[:4] * 5] + [(b's/z%d' % i, BIG) for i in range(16)], b's/n'),

@@ -2,6 +2,8 @@
 """Tests `cairnctl install` on simulated machines with real systemd, starting with the seven commands of the cluster setup."""
 import json
 
+import pytest
+
 from cairn_test import until
 from installed import Installed
 from operations import CLUSTER, DATA, covers
@@ -60,6 +62,7 @@ def test_seven_commands(t):
     assert r.admin('etcdctl get /registry/ --prefix --keys-only')[0].split() == ['/registry/one']
 
 
+@pytest.mark.nightly
 def test_restore_on_new_machines(t):
     r = Installed(t)
     r.prepare_admin()
@@ -78,6 +81,7 @@ def test_restore_on_new_machines(t):
     assert r.admin('cairnctl get /registry/one --print-value-only')[0] == '1\n'
 
 
+@pytest.mark.nightly
 def test_bad_input_changes_nothing(t):
     r = Installed(t, names=('m1',))
     r.admin('cairnctl pki init; cairnctl pki init --dir=other; mkdir empty')
@@ -133,6 +137,7 @@ def test_bad_input_changes_nothing(t):
     refused('--join=solo=10.0.0.1 --pki=other', '/etc/cairn/pki/ca.crt exists with other content')
 
 
+@pytest.mark.nightly
 def test_rerun_uses_edited_settings_and_checks_the_members(t):
     r = Installed(t, names=('m1',))
     r.admin('cairnctl pki init')

@@ -56,6 +56,7 @@ def test_empty_machine_never_creates_a_cluster(t):
     assert not s.data_dir.exists()
 
 
+@pytest.mark.nightly
 def test_two_and_three_empty_disks(t):
     c = JoinCluster(t).found()
     c.ctl('put', 'a', '1')
@@ -90,6 +91,7 @@ def test_two_and_three_empty_disks(t):
     assert m3.ctl('get', 'a', '--print-value-only')[0] == '1\n'
 
 
+@pytest.mark.nightly
 def test_wrong_machine_changes_nothing(t):
     c = JoinCluster(t).found()
     before = c.listed()
@@ -145,6 +147,7 @@ def test_wrong_machine_changes_nothing(t):
     assert c.listed() == before
 
 
+@pytest.mark.nightly
 def test_voter_that_was_added_manually(t):
     c = JoinCluster(t, size=1).found()
     m1, m2 = c.members[0], JoinMember(c, 'm2')
@@ -165,6 +168,7 @@ def test_listed_machines_of_two_clusters(t):
     m3.start().wait_for_reason('the listed machines belong to different clusters')
 
 
+@pytest.mark.nightly
 def test_corrupt_data_is_kept_and_the_advice_works(t):
     c = JoinCluster(t).found()
     before = c.listed()

@@ -4,6 +4,8 @@ import base64
 import json
 import re
 
+import pytest
+
 from api import field
 from backups import utl
 from grpc_client import Client
@@ -53,6 +55,7 @@ spec:
     assert 'unknown flag: --decode' in s.ctl('get', WEB, '--decode', ctl='etcdctl', ok=False)[1]
 
 
+@pytest.mark.nightly
 def test_diff(t):
     s, url = t.server().start(), f'file://{t.dir}/backup'
     Client(s.client_port).put(WEB.encode(), deployment(3))  # only the base backup has this version

@@ -330,6 +330,7 @@ def binary(request, t):
     return t.reference('3.7')['etcd'] if request.param == 'etcd' else None
 
 
+@pytest.mark.nightly
 def test_one_member_restarts(t, binary):
     s = t.server(args=ARGS, binary=binary, name='cairn' if binary is None else 'etcd').start()
 
@@ -343,6 +344,7 @@ def test_one_member_restarts(t, binary):
     s.stop()
 
 
+@pytest.mark.nightly
 def test_three_members_leader_change(t, binary):
     name = 'cairn' if binary is None else 'etcd'
     c = Cluster(t.part(name), args=ARGS, binary=binary and str(binary)).start()

@@ -21,6 +21,7 @@ CASES = [pytest.param(route, quirks, protocol, kind,
          for kind in [LaggingWatch] + [LaggingPipeline] * (protocol is JsonHttp1)]
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('route, quirks, protocol, kind', CASES)
 def test_memory_does_not_grow_with_traffic(t, route, quirks, protocol, kind):
     with deployment(t, route, quirks) as d:

@@ -9,6 +9,8 @@ import itertools
 import os
 import random
 
+import pytest
+
 import failover
 import history
 import linearizability
@@ -172,5 +174,6 @@ def test_histories_are_linearizable(t):
     histories(t, is_tls=False)
 
 
+@pytest.mark.nightly
 def test_histories_are_linearizable_over_tls(t):
     histories(t, is_tls=True)

@@ -9,8 +9,12 @@ import struct
 import subprocess
 import sys
 
+import pytest
+
 from cairn_test import HANG_S, ROOT
 from cluster import Cluster
+
+pytestmark = pytest.mark.nightly
 
 KEYS, BATCH = 600, 50
 

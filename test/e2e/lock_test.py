@@ -3,6 +3,8 @@ members.
 """
 import base64
 
+import pytest
+
 import h2raw
 from api import ELECTION, LEASE, LOCK, pb
 from cairn_test import until
@@ -158,6 +160,7 @@ def test_immediate_cancel_leaves_no_key(t):
     assert key_of(c.lock('r', lease)) == f'r/{lease:x}'
 
 
+@pytest.mark.nightly
 def test_many_waiters(t):
     """1,000 waiters on one connection are woken in order, unaffected by a compaction."""
     s = t.server().start()

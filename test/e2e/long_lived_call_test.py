@@ -123,6 +123,7 @@ def test_a_lagging_member_checks_after_a_snapshot(t):
     assert response.canceled and not response.events, response
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('tokens', ['simple', 'jwt'])
 def test_expiry_of_the_token_ends_nothing(t, tokens):
     s, root = start(t, tokens, ttl_s=5)

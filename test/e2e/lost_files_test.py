@@ -11,6 +11,8 @@ import subprocess
 import urllib.error
 import urllib.request
 
+import pytest
+
 from cairn_test import HANG_S, open_files, until
 from cluster import Cluster
 from conditions import await_findings, expect_cleared, expect_condition
@@ -69,6 +71,7 @@ def test_removed_data_directory(t):
     assert s.stop() == -signal.SIGTERM and not s.data_dir.exists()
 
 
+@pytest.mark.nightly
 def test_each_file_fault_on_an_idle_member(t):
     faults = {
         'wal-removed': lambda s: segments(s)[-1].unlink(),
@@ -162,6 +165,7 @@ def test_a_pending_write_times_out(t):
     assert leader.stop() == -signal.SIGTERM
 
 
+@pytest.mark.nightly
 def test_the_last_copy_is_not_outvoted(t):
     c = Cluster(t).start()
     c.ctl('put', 'a', '1')
@@ -194,6 +198,7 @@ def test_another_member_in_the_same_directory(t):
     new.ctl('put', 'a', '1')
 
 
+@pytest.mark.nightly
 def test_snapshot_with_a_password(t):
     s = t.server().start()
     s.ctl('put', 'a', '1')
@@ -226,6 +231,7 @@ def test_the_backup_gets_the_last_writes(t):
     assert s.stop() == -signal.SIGTERM
 
 
+@pytest.mark.nightly
 def test_a_fenced_leader_does_not_vote(t):
     c = Cluster(t).start()
     leader = c.leader()

@@ -12,6 +12,8 @@ import time
 import urllib.parse
 import urllib.request
 
+import pytest
+
 from cairn_test import HANG_S, ROOT, free_port, until
 from cluster import Cluster
 
@@ -113,6 +115,7 @@ def start_prometheus(t, members):
     return prometheus_get
 
 
+@pytest.mark.nightly
 def test_dashboard(t):
     """Variables are substituted as Grafana does. NaN (0 / 0) counts as no data, but as a series."""
     c = eventful_cluster(t)

@@ -7,6 +7,8 @@ client's latency. This takes about ten minutes.
 import os
 import time
 
+import pytest
+
 from abuse import KINDS
 from cairn_test import until
 from swarm import AUTH_MODES, AbuseRun, cluster_of, measure_baseline, random_kinds
@@ -27,6 +29,7 @@ def measure_each_kind(c, title):
               f'{c.members[0].memory_mib():.0f} MiB', flush=True)
 
 
+@pytest.mark.nightly
 def test_each_kind_in_each_setup(t):
     kinds = list(KINDS)
     for at, (size, auth_mode) in enumerate(SETUPS):

@@ -8,6 +8,8 @@ import re
 import runpy
 import time
 
+import pytest
+
 import image
 import operations
 from cairn_test import until
@@ -136,6 +138,7 @@ def quota(r):
     r.run(auto_compaction)
 
 
+@pytest.mark.nightly
 @both_setups
 @covers(INSTALL, ('how-to/upgrade.md', 'Upgrade Cairn'),
         *(f'how-to/{page}.md' for page in ('maintenance', 'find-expensive-clients', 'monitoring', 'hardware-and-tuning',
@@ -154,6 +157,7 @@ def test_day_to_day(t, setup):
     r.assert_equal()
 
 
+@pytest.mark.nightly
 @both_setups
 @covers('how-to/authentication.md')
 def test_authentication(t, setup):
@@ -189,6 +193,7 @@ def wait_for_new_certificate(r, show):
     return serial
 
 
+@pytest.mark.nightly
 @covers(OWN_CLUSTER, 'how-to/certificates.md')
 def test_certificate_rotation(t):
     r = Run(t, OWN)
@@ -225,6 +230,7 @@ def test_certificate_rotation(t):
     r.assert_equal()
 
 
+@pytest.mark.nightly
 @covers((ETCD_COMMANDS, 'Start with discovery'), 'get-started/single-member.md')
 def test_single_member_and_discovery(t):
     r = Run(t, BUILT_IN, names=('m1', 'm2', 'm3', 'm4'))
@@ -314,6 +320,7 @@ def run_pod(r):
     return manifest
 
 
+@pytest.mark.nightly
 @covers('how-to/kubeadm.md')
 def test_static_pod(t):
     """Runs the manifest's command directly, with Cairn as `etcd`. test/containers/kubeadm_test.py uses a kubelet."""

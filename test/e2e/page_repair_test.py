@@ -7,6 +7,8 @@ Corruption that cannot be repaired is reported, and no snapshot that contains it
 import os
 import random
 
+import pytest
+
 import bolt_file
 from bolt_file import PAGE, wipe
 from cairn_test import HANG_S, Server, until
@@ -92,6 +94,7 @@ def oldest_leaves(path):
     return [r for r in leaves if r.parent == leaves[-1].parent]
 
 
+@pytest.mark.nightly
 def test_all_corrupt_pages_are_repaired(t):
     c, m, http = filled(t)
     for _ in range(LEASES):  # too many for an inline bucket
@@ -166,6 +169,7 @@ def with_corrupt_branch(t, *args, leaves=slice(0)):
     return c, m, http
 
 
+@pytest.mark.nightly
 def test_a_corrupt_leader_transfers_leadership_when_a_snapshot_is_needed(t):
     c, m, http = with_corrupt_branch(t, '--snapshot-count', '10', '--snapshot-catchup-entries', '1')
     lagging, rest = c.members[2], c.members[:2]
@@ -181,6 +185,7 @@ def test_a_corrupt_leader_transfers_leadership_when_a_snapshot_is_needed(t):
     assert 'the database of this leader is corrupt' in m.log()
 
 
+@pytest.mark.nightly
 def test_other_repairs_do_not_delay_the_report_of_an_unrepairable_page(t):
     """The throttled scrub needs a minute for the file, and keeps finding leaves that peers can repair."""
     _, m, _ = with_corrupt_branch(t, '--background-io-mb', '1', leaves=slice(-150, 600, -100))  # startup reads the newest
@@ -189,6 +194,7 @@ def test_other_repairs_do_not_delay_the_report_of_an_unrepairable_page(t):
     m.wait_for_log('requested records from other members')
 
 
+@pytest.mark.nightly
 def test_unrepairable_page_is_reported_and_fixed_by_a_restart(t):
     c, m, http = with_corrupt_branch(t)
     saved = t.dir / 'saved.db'

@@ -279,6 +279,7 @@ def test_kubeadm_node_name_and_reencoded_ca(t):
     c.start()
 
 
+@pytest.mark.nightly
 def test_backup_key_and_restart_with_another_address_and_clock(t):
     c, m = single(t, args=[f'--backup-to=file://{t.dir}/backup', '--pki-cert-validity=24h'])
     (t.dir / 'backup').mkdir()
@@ -329,6 +330,7 @@ def test_second_process_cannot_change_what_a_member_trusts(t):
     assert is_rejected(m, tls_context(c.dir / 'member/ca.crt', t.dir / 'other/admin.pem'))
 
 
+@pytest.mark.nightly
 def test_waiting_member_renews_and_does_not_block_a_restore(t):
     (t.dir / 'backup').mkdir()
     c, m = single(t, args=[f'--backup-to=file://{t.dir}/backup'])
@@ -372,6 +374,7 @@ def test_short_certificates_are_renewed_before_the_warning(t):
     until('an early renewal', has_early_renewal)
 
 
+@pytest.mark.nightly
 def test_retired_ca_is_not_trusted_again(t):
     c = PkiCluster(t, names=['m1', 'm2']).start()
     m1, m2 = c.members
@@ -550,6 +553,7 @@ def test_promotion_through_a_follower_with_certificate_authentication(t):
     follower.ctl('member', 'promote', 'm3')
 
 
+@pytest.mark.nightly
 def test_backup_commands_find_the_authentication_key(t):
     (t.dir / 'store').mkdir()
     url = f'file://{t.dir}/store'

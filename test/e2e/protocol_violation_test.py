@@ -158,6 +158,7 @@ CASES = {
 }
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('case', CASES)
 def test_h2(t, case):
     """Runs one case on its own server and connection, and checks that the server still serves afterward."""
@@ -319,6 +320,7 @@ def test_flood_header_list(t):
             mib=96)  # measured 37 or 66 MiB, depending on the allocator
 
 
+@pytest.mark.nightly
 def test_flood_half_messages(t):
     """Many streams of one connection, each with a large message that never ends."""
     bounded(t, lambda i: F(h2.HEADERS, 4, 2 * i + 1, h2.request('/etcdserverpb.KV/Put')) +

@@ -33,6 +33,7 @@ def outcomes(client, numbers):
     return [client.wait(n).status for n in numbers]
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('method', ['Range', 'RangeStream'])
 def test_unread_reads(t, method):
     _, p = start(t, 1 << 20)
@@ -98,6 +99,7 @@ def open_streams(port, count, path=LEASE + 'LeaseKeepAlive', body=pb.LeaseKeepAl
     return client
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('kind', ['keep-alive', 'watch'])
 def test_one_client_cannot_take_all_upstream_streams(t, kind):
     """A member accepts 32,768 streams per connection. Watches with different tokens cannot share one."""
@@ -116,6 +118,7 @@ def test_anonymous_watches_are_not_forwarded_calls(t):
     assert len(client.streams) == 13_000 and all(s.messages and s.status is None for s in client.streams.values())
 
 
+@pytest.mark.nightly
 def test_opening_streams_costs_linear_work(t):
     """Counts instructions, which do not depend on the machine's load."""
     if shutil.which('valgrind') is None or b'__asan_init' in t.bin('cairn').read_bytes():

@@ -8,6 +8,8 @@ import subprocess
 import threading
 import time
 
+import pytest
+
 import watch_scenarios
 from api import KV
 from cairn_test import HANG_S, Server, free_port, until
@@ -328,6 +330,7 @@ class ProxiedServer(Server):
         return self
 
 
+@pytest.mark.nightly
 def test_watch_scenarios(t):
     """The proxy gives the same Watch responses as a member."""
     for name in ('live', 'txn_is_one_response', 'ids', 'revisions', 'filters', 'compacted', 'progress', 'fragments',

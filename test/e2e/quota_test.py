@@ -5,6 +5,8 @@ changed at runtime.
 import json
 import signal
 
+import pytest
+
 from cairn_test import until
 from cluster import Cluster
 
@@ -48,6 +50,7 @@ def test_recovers_without_an_operator(t):
     assert s.log().count('writes are rejected because the storage quota') == 1
 
 
+@pytest.mark.nightly
 def test_quota_change_is_persistent(t):
     s = t.server(args=['--quota-backend-bytes', str(64 * MIB)]).start()
     count = fill(s)

@@ -18,7 +18,7 @@ IS_UP = 'until build/bin/cairnctl endpoint health; do sleep 0.1; done'
 def commands():
     """Returns [command, expected output lines] pairs in order."""
     out = []
-    for line in re.findall(r'^    (.*)$', re.sub(r'```.*?```', '', README, flags=re.S), re.M):
+    for line in re.findall(r'^    (?!- )(.*)$', re.sub(r'```.*?```', '', README, flags=re.S), re.M):
         if line.startswith('$ '):
             out.append([line[2:], []])
         elif out and line:

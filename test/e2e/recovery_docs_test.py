@@ -285,6 +285,7 @@ def follow(r, *pages):
         print(f'{page.__name__}: TLS is enforced, revision {r.revision()} is restorable, doctor is clean', flush=True)
 
 
+@pytest.mark.nightly
 @covers(ADD, ADDRESS, CLONE, CORRUPTION, DISASTER, ENCRYPT, REMOVE, REPLACE, RETURN, UNDELETE, VERIFY)
 def test_the_pages_one_after_another(t):
     t.reference('3.7')
@@ -420,6 +421,7 @@ def member_procedures(r):
     r.assert_equal()
 
 
+@pytest.mark.nightly
 @covers(CONTINUOUS, *((ETCD_COMMANDS, b.section) for b in titled(ETCD_COMMANDS) if b.section != 'Start with discovery'))
 def test_etcd_commands(t):
     r = start_with_initial_flags(t, (*MEMBERS, 'm4'))
@@ -427,6 +429,7 @@ def test_etcd_commands(t):
         procedure(r)
 
 
+@pytest.mark.nightly
 def test_force_new_cluster(t):
     """etcd's procedure for quorum loss is not recommended, but must keep working for existing runbooks."""
     r = start_with_initial_flags(t)

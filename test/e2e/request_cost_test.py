@@ -4,6 +4,8 @@ import signal
 import socket
 import time
 
+import pytest
+
 import h2raw
 from api import AUTH, ELECTION, HEALTH, KV, LEASE, LOCK, WATCH, compare, field, op_put, op_range, op_txn, pb, tree, txn
 from cairn_test import HANG_S, ROOT, free_port, until
@@ -158,6 +160,7 @@ def send_calls(port, path, body, count):
     return peer
 
 
+@pytest.mark.nightly
 def test_anonymous_calls_cannot_fill_the_request_queue(t):
     """Without a quorum they wait in the queue. Each connection stays within the share that it has when it is opened."""
     calls = [(LOCK + 'Lock', pb.LockRequest(name=b'l', lease=7)), (KV + 'Range', pb.RangeRequest(key=b'k')),
@@ -208,6 +211,7 @@ def test_one_connection_cannot_fill_the_login_queue(t):
     assert flood.streams[streams[500]].status is None  # the other connection did not wait for the backlog
 
 
+@pytest.mark.nightly
 def test_streams_that_end_while_their_token_waits(t):
     """The token names a login that is not applied yet. Each stream loses its leader during that wait."""
     cluster = Cluster(t, args=['--bcrypt-cost=4', '--heartbeat-interval=20', '--election-timeout=150']).start()

@@ -111,6 +111,7 @@ def test_requests_stay_below_the_memory_limit(t, size, keys):
     check_restart(c, revision)
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('prefix', [b'k/', b'k/' + b'p' * 400], ids=['short', 'long'])
 def test_the_largest_lease_can_end(t, prefix):
     c = start(t, 1)
@@ -134,6 +135,7 @@ def test_the_largest_lease_can_end(t, prefix):
     check_restart(c, batches + 3)
 
 
+@pytest.mark.nightly
 def test_long_keys_can_be_listed_but_not_deleted_at_once(t):
     """The index stores their common prefix once. Up to version 3.6, keys_only also returns their leases."""
     c = start(t, 1, '--compatibility-version=3.6')
@@ -144,6 +146,7 @@ def test_long_keys_can_be_listed_but_not_deleted_at_once(t):
     check('list', c, 51)
 
 
+@pytest.mark.nightly
 def test_stalled_watchers_do_not_each_get_a_copy_of_a_large_revision(t):
     c = start(t, 1)
     member = c.members[0]
@@ -162,6 +165,7 @@ def test_stalled_watchers_do_not_each_get_a_copy_of_a_large_revision(t):
     assert len(watch(member.client_port, *ALL, start_revision=revision, prev_kv=True).read().events) == 300  # after the first one's eviction
 
 
+@pytest.mark.nightly
 def test_a_lagging_follower_rejects_a_large_delete(t):
     c = Cluster(t, args=['--memory-limit', str(LIMIT_MIB << 20)]).start()
     leader = c.leader()

@@ -144,6 +144,7 @@ def test_running_members_hold_the_last_copy(t):
     assert value(r) == 'old' and r.revision() > revision
 
 
+@pytest.mark.nightly
 def test_files_are_removed_while_the_restore_waits(t):
     r = without_backup(started(t))
     run = Background(r, 'm1', 'cairnctl restore snapshot.db')

@@ -9,6 +9,8 @@ import signal
 import tarfile
 import time
 
+import pytest
+
 from backups import key_pair, keys, put, quiet_second, repository, restore_error, restored, rfc3339, server, snapshot_restore, uploader, utl
 from cairn_test import ROOT, until
 from cluster import Cluster
@@ -55,6 +57,7 @@ def test_a_missing_log_object_fails_the_restore(t):
     assert keys(r) == ['a'] and f'revision {first} (' in r.output, r.output
 
 
+@pytest.mark.nightly
 def test_a_late_mount_does_not_mix_two_clusters(t):
     """The second cluster has the same ID, and its first and newest records even equal the first one's."""
     path, url = repository(t)
@@ -81,6 +84,7 @@ def test_a_late_mount_does_not_mix_two_clusters(t):
     assert keys(restored(t, url, '--timeline', '2')) == ['bootstrap', 'later', 'new', *same]
 
 
+@pytest.mark.nightly
 def test_two_running_clusters_with_one_id(t):
     _, url = repository(t)
     a, b = (server(t, url, '--restore=none', '--initial-advertise-peer-urls', 'http://127.0.0.1:1', '--initial-cluster', 'default=http://127.0.0.1:1',
@@ -169,6 +173,7 @@ def test_a_snapshot_restore_with_a_bump_continues_the_backup(t):
     assert keys(restored(t, url)) == ['after', 'hot']
 
 
+@pytest.mark.nightly
 def test_a_new_certificate_starts_a_base_backup(t):
     _, url = repository(t)
     pairs = [key_pair(t, name, ['ec', '-pkeyopt', 'ec_paramgen_curve:P-256']) for name in ('old', 'new')]
@@ -181,6 +186,7 @@ def test_a_new_certificate_starts_a_base_backup(t):
         assert keys(restored(t, url, '--backup-key', key))[-1] == name
 
 
+@pytest.mark.nightly
 def test_times_inside_an_outage_and_a_pause(t):
     path, url = repository(t)
     c = Cluster(t, args=['--backup-to', url, '--backup-interval', '1s']).start()
@@ -256,6 +262,7 @@ def forged_log(t, s, path, *args):
     assert logs(path)[-1][0].read_bytes()[:1] == b'\x50'
 
 
+@pytest.mark.nightly
 def test_a_plaintext_object_in_an_encrypted_backup_is_rejected(t):
     path, url = repository(t)
     cert, key = key_pair(t, 'backup', ['ec', '-pkeyopt', 'ec_paramgen_curve:P-256'])
@@ -271,6 +278,7 @@ def test_a_plaintext_object_in_an_encrypted_backup_is_rejected(t):
     assert keys(restored(t, url, '--backup-key', key, '--allow-plaintext')) == ['a', 'forged']
 
 
+@pytest.mark.nightly
 def test_authentication_keys(t):
     path, url = repository(t)
     old, new = t.dir / 'old.key', t.dir / 'new.key'

@@ -6,6 +6,8 @@ import re
 import shutil
 import time
 
+import pytest
+
 from backups import Writer, fast_cluster, newest, utl, wait_for_revision
 from cairn_test import until
 from cluster import Cluster, chown, lose, service_user
@@ -98,6 +100,7 @@ def test_unusable_objects_are_not_an_empty_repository(t):
         (t.dir / 'store').mkdir()
 
 
+@pytest.mark.nightly
 def test_one_machine_without_its_mount(t):
     """m1 has neither the repository nor ETCD_RESTORE.  It must not pull the others into an empty cluster."""
     c, url, _ = lost_cluster(t, size=3)
@@ -131,6 +134,7 @@ def test_a_failed_restore_leaves_nothing(t):
 
 # ---- stale restore settings ----
 
+@pytest.mark.nightly
 def test_a_point_that_was_restored_before(t):
     c, url = fast_cluster(t, size=1)
     m = c.members[0]
@@ -165,6 +169,7 @@ def test_a_point_that_was_restored_before(t):
     assert 'timeline 3' in failed_start_log(m, **settings)  # the confirmation is valid once
 
 
+@pytest.mark.nightly
 def test_a_target_in_an_abandoned_timeline(t):
     """Timelines 2 and 3 were restored from 1, and 4 from 2. The error names the timeline that has the target."""
     c, url, first = lost_cluster(t)
@@ -203,6 +208,7 @@ def test_a_target_in_an_abandoned_timeline(t):
     assert get(c, 'a') == '3'
 
 
+@pytest.mark.nightly
 def test_a_drill_does_not_block_the_real_restore(t):
     c, url = fast_cluster(t, size=1)
     c.start()
@@ -221,6 +227,7 @@ def test_a_drill_does_not_block_the_real_restore(t):
     assert get(c, 'a') == '2'
 
 
+@pytest.mark.nightly
 def test_the_old_cluster_uploads_to_a_later_timeline(t):
     c, url = fast_cluster(t, size=1)
     old = c.members[0]
@@ -261,6 +268,7 @@ def restore_with_cairnutl(t, url, name, directory, *args):
     return re.search(r'cluster ID ([0-9a-f]+)', out)[1], int(re.search(r'starts at revision (\d+)', out)[1])
 
 
+@pytest.mark.nightly
 def test_restore_twice(t):
     c, url, revision = lost_cluster(t, size=3)
     seen = []
@@ -281,6 +289,7 @@ def test_restore_twice(t):
     assert all(b[1] >= a[1] + 10 ** 9 for a, b in zip(seen, seen[1:])), seen
 
 
+@pytest.mark.nightly
 def test_lost_again_during_the_first_base_backup(t):
     c, url, _ = lost_cluster(t)
     start(c, ETCD_RESTORE='latest')
@@ -297,6 +306,7 @@ def test_lost_again_during_the_first_base_backup(t):
     assert get(c, 'a') == '1' and now[0] != first[0] and now[1] > first[1], (first, now)
 
 
+@pytest.mark.nightly
 def test_a_plan_that_another_restore_has_overtaken(t):
     c, url, _ = lost_cluster(t, size=2)
     m1, m2 = c.members
@@ -311,6 +321,7 @@ def test_a_plan_that_another_restore_has_overtaken(t):
     assert now[0] != int(cluster_id, 16) and now[1] > first_revision and get(c, 'a') == '1', now
 
 
+@pytest.mark.nightly
 def test_read_only_repository(t):
     c, url, _ = lost_cluster(t)
     m = c.members[0]
@@ -345,6 +356,7 @@ def staging_cluster(t, size):
     return c, url
 
 
+@pytest.mark.nightly
 def test_clone_of_a_running_cluster(t):
     production, url = fast_cluster(t, size=1)
     production.start()
@@ -372,6 +384,7 @@ def test_clone_of_a_running_cluster(t):
     assert get(staging, 'a') == 'staging'
 
 
+@pytest.mark.nightly
 def test_clone_of_an_idle_cluster_has_its_newest_users(t):
     production, url = fast_cluster(t, size=1)
     production.start()
@@ -388,6 +401,7 @@ def test_clone_of_an_idle_cluster_has_its_newest_users(t):
         assert staging.ctl('role', 'list', members=[m])[0].split() == ['before-s1', 'before-s2']
 
 
+@pytest.mark.nightly
 def test_rename_and_shrink_in_place(t):
     c, url, _ = lost_cluster(t, size=2)
     del c.members[1]

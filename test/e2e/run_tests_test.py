@@ -17,6 +17,8 @@ import test_results
 from cairn_test import HANG_S, ROOT, environment, until
 from test_results import Result
 
+pytestmark = pytest.mark.nightly
+
 PASSING = 'def test_a(t):\n    pass\n'
 CMOCKA = '[==========] g: Running 2 test(s).\n[ RUN      ] a\n[       OK ] a\n[ RUN      ] b\n'
 

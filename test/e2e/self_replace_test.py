@@ -15,6 +15,7 @@ def followers(c):
     return [m for m in c.members if m is not leader]
 
 
+@pytest.mark.nightly
 def test_each_member_replaces_itself_under_load(t):
     c = JoinCluster(t)
     for m in c.members:
@@ -44,6 +45,7 @@ def test_each_member_replaces_itself_under_load(t):
     until('the audit records', lambda: audited() == set(expected))
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('failpoint', ['joinAfterRemove', 'joinAfterAdd', 'joinBeforePromote'])
 def test_leader_dies_during_the_join(t, failpoint):
     c = JoinCluster(t)
@@ -66,6 +68,7 @@ def test_leader_dies_during_the_join(t, failpoint):
     c.wait().assert_equal()
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('failpoint, removed', [('joinAfterAdmission', None), ('raftBeforeSave', None),
                                                 ('raftBeforeSave', 'member/wal'), ('beforePublishing', None)])
 def test_machine_dies_during_the_join(t, failpoint, removed):
@@ -84,6 +87,7 @@ def test_machine_dies_during_the_join(t, failpoint, removed):
     c.assert_equal()
 
 
+@pytest.mark.nightly
 def test_removed_learner_without_a_member_list_exits(t):
     c = JoinCluster(t).found()
     m = followers(c)[0]
@@ -95,6 +99,7 @@ def test_removed_learner_without_a_member_list_exits(t):
     assert 'move its data directory' in m.log()
 
 
+@pytest.mark.nightly
 def test_learner_without_a_member_list_outlives_its_cluster(t):
     c = JoinCluster(t).found()
     m, other = followers(c)
@@ -123,6 +128,7 @@ def test_replaced_disk_returns_and_keeps_its_data(t):
     assert c.listed() == before
 
 
+@pytest.mark.nightly
 def test_five_members_with_two_empty_disks(t):
     c = JoinCluster(t, size=5).found()
     before = c.listed()
@@ -136,6 +142,7 @@ def test_five_members_with_two_empty_disks(t):
     assert len(c.listed()) == 5
 
 
+@pytest.mark.nightly
 def test_new_machines_join_with_a_longer_list(t):
     """They could not apply the addition of a second learner, which the leader would allow."""
     c = JoinCluster(t, size=1)
@@ -150,6 +157,7 @@ def test_new_machines_join_with_a_longer_list(t):
     c.assert_equal()
 
 
+@pytest.mark.nightly
 def test_leader_without_join_neither_admits_nor_promotes(t):
     c = JoinCluster(t).found()
     plain, other, m = c.members

@@ -2,6 +2,8 @@
 """Runs the how-to pages about the standby on simulated machines."""
 import json
 
+import pytest
+
 from cairn_test import ROOT, until
 from operations import BUILT_IN, Run, covers
 
@@ -18,6 +20,7 @@ def source_start(t, names, **site):
     return r
 
 
+@pytest.mark.nightly
 @covers(BACKUP, EVALUATE, MIGRATE)
 def test_back_up_evaluate_and_migrate(t):
     r = source_start(t, ('m1', 'm4'), has_systemd=True)
@@ -33,6 +36,7 @@ def test_back_up_evaluate_and_migrate(t):
     r.at('m4', 'cairnctl put /registry/two 2; systemctl is-active cairn; test "$(systemctl show -P NRestarts cairn)" = 0')
 
 
+@pytest.mark.nightly
 @covers(SECOND_SITE)
 def test_second_site(t):
     r = source_start(t, ('m1', 'm2', 'm3', 'm4'))

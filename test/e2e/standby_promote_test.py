@@ -47,6 +47,7 @@ def test_planned(t):
     assert value_of(s.restore('restored').start(), 'a', ROOT_USER) == 'promoted'
 
 
+@pytest.mark.nightly
 def test_forced(t):
     source = Source(t, has_auth=False).create()
     s = Standby(source, has_backup=True).start()
@@ -94,6 +95,7 @@ def promotion_start(s):
     return subprocess.Popen([s.t.bin('cairnctl'), f'--endpoints={s.endpoint}', 'standby', 'promote'], stderr=subprocess.PIPE, text=True)
 
 
+@pytest.mark.nightly
 def test_planned_refuses_writes_without_a_revision(t):
     source = Source(t, has_auth=False).create()
     s = Standby(source).start()
@@ -105,6 +107,7 @@ def test_planned_refuses_writes_without_a_revision(t):
     assert 'its leases or users changed' in promotion.stderr.read()
 
 
+@pytest.mark.nightly
 def test_force_takes_over_and_keeps_the_parent_timeline(t):
     """The member in between has no timeline, and --initial-cluster no longer matches the peer URL."""
     source = Source(t, has_auth=False).create()
@@ -133,6 +136,7 @@ def fall_behind(source, s, value):
     source.ctl('compaction', str(source.revision()))
 
 
+@pytest.mark.nightly
 def test_reseed(t):
     source = Source(t).create()
     s = Standby(source, has_backup=True).start()
@@ -164,6 +168,7 @@ def test_reseed(t):
     assert s.old_directories() == [f'member.old-{revision}', 'member.old-mine'] and value_of(s, 'a') == 'second'
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('is_promoted', [False, True], ids=['reseeded', 'promoted'])
 def test_source_restored_with_a_revision_bump(t, is_promoted):
     source = Source(t, has_auth=False).create()
@@ -186,6 +191,7 @@ def test_source_restored_with_a_revision_bump(t, is_promoted):
     assert value_of(s, 'a') == 'old' and s.revision() > 6_000_000_000
 
 
+@pytest.mark.nightly
 def test_planned_while_keys_expire(t):
     source = Source(t, has_auth=False).create()
     caller = source.caller()
@@ -210,6 +216,7 @@ def test_signal_during_the_switch(t):
         s.start()
 
 
+@pytest.mark.nightly
 def test_gap_is_closed_without_the_source(t):
     source = Source(t, has_auth=False).create()
     s = Standby(source, has_backup=True).start()

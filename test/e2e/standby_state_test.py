@@ -20,6 +20,7 @@ def metric(s, name):
     return found and float(found[1])
 
 
+@pytest.mark.nightly
 def test_state_follows_and_is_backed_up(t):
     s = check_state_follows(Source(t).create())
     lease = s.json('get', 'leased')['kvs'][0]['lease']
@@ -34,6 +35,7 @@ def test_state_follows_and_is_backed_up(t):
     assert 'not a standby' in restored.ctl('standby', 'status', ROOT_USER, ok=False)[1]
 
 
+@pytest.mark.nightly
 def test_every_output_shows_an_outage(t):
     source = Source(t, has_auth=False).create()
     s = Standby(source, args=['--standby-verify-interval=1s']).start()
@@ -100,6 +102,7 @@ def test_verify_finds_what_the_resume_check_misses(t):
     assert value_of(s.restore('latest').start(), 'a') == 'again'
 
 
+@pytest.mark.nightly
 def test_stale_users_are_reported(t):
     source = Source(t).create()
     s = Standby(source, has_backup=True).start()
@@ -117,6 +120,7 @@ def test_stale_users_are_reported(t):
     assert 'alice' in s.ctl('user', 'list')[0] and not obstacle.exists()
 
 
+@pytest.mark.nightly
 def test_authentication_is_enabled_later(t):
     source = Source(t, has_auth=False).create()
     s = Standby(source, args=['--standby-user=root', '--standby-password=root']).start()
@@ -128,6 +132,7 @@ def test_authentication_is_enabled_later(t):
     until('it asks for a user', lambda: 'user name is empty' in s.ctl('get', 'a', ok=False)[1])
 
 
+@pytest.mark.nightly
 def test_many_leases_and_a_reused_id(t):
     source = Source(t, has_auth=False).create()
     caller = source.caller()
@@ -157,6 +162,7 @@ def test_verify_copies_other_users_at_the_same_auth_revision(t):
     assert s.ctl('role', 'list')[0] == 'current\n'
 
 
+@pytest.mark.nightly
 def test_deleted_user_gets_no_keys_and_causes_no_snapshot(t):
     source = Source(t).create()
     source.caller().add_user('alice', ('READ', b'a', b'b'))

@@ -57,12 +57,14 @@ def test_standby_is_a_read_only_copy(t):
     assert 'without --standby-of' in str(expect_condition(s, 'standby_not_following'))
 
 
+@pytest.mark.nightly
 def test_faults(t):
     s = Standby(Source(t, size=3).create(), has_backup=True).start()
     run_faults(s, 1, seed=1)
     s.ctl('backup', 'wait')
 
 
+@pytest.mark.nightly
 def test_backup_tells_what_the_source_had(t):
     source = Source(t, has_auth=False).create()
     s = Standby(source, has_backup=True).start()
@@ -96,6 +98,7 @@ def test_backup_tells_what_the_source_had(t):
         s.restore('during', f'--to={rfc3339(during)}')
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('is_killed', [False, True])
 def test_last_revisions_are_uploaded_without_the_source(t, is_killed):
     source = Source(t, has_auth=False).create()
@@ -113,6 +116,7 @@ def test_last_revisions_are_uploaded_without_the_source(t, is_killed):
     until('the backup is not green', lambda: 'standby-not-following' in backup_findings(s)[0])
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('writes, flags, reason', [
     (0, [], 'the source was restored: it has revision 2'),
     (2, [], 'its revision 4 differs'),
@@ -195,6 +199,7 @@ def test_backup_keeps_the_version_of_the_source(t):
     assert 'Remove --compatibility-version' in s.refusal()
 
 
+@pytest.mark.nightly
 def test_changed_password_is_reported(t):
     source = Source(t).create()
     s = Standby(source).start()
@@ -217,6 +222,7 @@ def test_quota_applies_only_after_a_promotion(t):
     assert s.json('quota')['quota_bytes'] > 2000000
 
 
+@pytest.mark.nightly
 def test_refusals_change_nothing(t):
     source = Source(t).create()
     source.caller().add_user('alice')

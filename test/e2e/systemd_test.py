@@ -3,6 +3,8 @@ cannot. `make systemd` runs the commands of docs/get-started and docs/how-to in 
 """
 import time
 
+import pytest
+
 from cairn_test import ROOT, until
 from machines import ADDRESSES, Site
 
@@ -27,6 +29,7 @@ def show(m, prop):
     return m.sh(f'systemctl show -P {prop} cairn')[0].strip()
 
 
+@pytest.mark.nightly
 def test_unit(t):
     site = Site(t, ('m1', 'm2'), has_systemd=True)
     m1, m2 = site['m1'], site['m2']

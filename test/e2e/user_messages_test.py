@@ -10,6 +10,8 @@ import socket
 import subprocess
 import threading
 
+import pytest
+
 from cairn_test import HANG_S, environment, until
 from cluster import Cluster
 
@@ -249,6 +251,7 @@ def assert_contains(text, *parts):
     assert all(part in text for part in parts), (parts, text)
 
 
+@pytest.mark.nightly
 def test_peer_port_as_endpoint(t):
     """The error names the client URL of the member whose peer port was given."""
     c = Cluster(t, size=2).start()

@@ -116,6 +116,7 @@ def free_disk(s, filler):
     (s.disk / 'filler').unlink()
 
 
+@pytest.mark.nightly
 @pytest.mark.parametrize('tail', ['clean', 'torn', 'records', 'short'])
 def test_restart_on_a_full_disk(t, tail):
     s = server_on_small_disk(t).start()

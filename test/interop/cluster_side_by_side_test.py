@@ -88,7 +88,7 @@ def compare(sides, pair):
     assert not different, '\n'.join(different)
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 def test_cairn_cluster_matches_etcd(t):
     etcd = etcd_programs(t, VERSION)
     compare([ClusterSide(t.part('ours'), None, etcd), ClusterSide(t.part('theirs'), etcd['etcd'], etcd)], 'servers')

@@ -141,6 +141,6 @@ def test_uncached(t, version):
     fuzz(t, version, SEED + int(version[-1]), UNCACHED_REQUESTS, is_uncached=True)
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 def test_uncached_short(t):
     fuzz(t, '3.7', SEED, 6000, is_uncached=True)

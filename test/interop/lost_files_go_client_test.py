@@ -12,7 +12,7 @@ from join import JoinCluster
 from process_faults import LOST
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 @pytest.mark.parametrize('is_tls', [False, True])
 def test_go_client_moves_to_the_other_members(t, is_tls):
     """etcd's Go client balances over all connected endpoints, and does not retry a rejected write."""
@@ -57,7 +57,7 @@ def test_go_client_moves_to_the_other_members(t, is_tls):
     assert lost.stop() == -signal.SIGTERM
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 def test_go_client_reaches_a_sole_member(t):
     etcdctl = t.reference('3.7')['etcdctl']
     s = t.server().start()
@@ -67,7 +67,7 @@ def test_go_client_reaches_a_sole_member(t):
     s.ctl('snapshot', 'save', 'saved.db', ctl=etcdctl)
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 def test_go_client_avoids_a_machine_that_waits_to_join(t):
     etcdctl = t.reference('3.7')['etcdctl']
     c = JoinCluster(t)

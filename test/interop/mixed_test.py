@@ -22,7 +22,7 @@ SMALL = [rows.row_7_snapshot_to_cairn, rows.row_8_snapshot_from_cairn, rows.row_
          rows.row_10_removal, rows.row_11_wrong_member_list, rows.row_16_rejections,
          rows.row_14_no_space, rows.row_14_alarm_clears_automatically]
 TWO = [rows.row_7_snapshot_to_cairn, rows.row_8_snapshot_from_cairn, rows.row_9_membership]
-IN_CI = {'3.7-1+2-plain', '3.7-2+1-TLS-small-snapshots'}
+MARKS = {'3.7-1+2-plain': pytest.mark.nightly, '3.7-2+1-TLS-small-snapshots': pytest.mark.ci}
 
 
 def shared_clusters(version):
@@ -49,7 +49,7 @@ def shared_cases():
             label = f'{version}-{name}'
             for row in [*todo, end]:
                 yield pytest.param(label, version, options, row, id=f'{label}-{row.__name__}',
-                                   marks=[pytest.mark.ci] if label in IN_CI else [])
+                                   marks=MARKS.get(label, ()))
 
 
 class SharedCluster:

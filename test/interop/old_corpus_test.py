@@ -5,7 +5,7 @@ import old_corpus
 import takeover
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 @pytest.mark.parametrize('name', old_corpus.CASES)
 def test_takeover(t, name):
     """Needs no etcd: the expected results are stored with the directories."""

@@ -32,7 +32,7 @@ def follow(t, version, secs, keys):
           f'at revision {revision}')
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 def test_follows_etcd(t):
     follow(t, '3.7', 1, 40_000)
 
@@ -42,7 +42,7 @@ def test_long_run(t, version):
     follow(t, version, 200, 200_000)
 
 
-VERSIONS = ['3.5', '3.6', pytest.param('3.7', marks=pytest.mark.ci)]
+VERSIONS = ['3.5', '3.6', pytest.param('3.7', marks=pytest.mark.nightly)]
 
 
 @pytest.mark.parametrize('version', VERSIONS)

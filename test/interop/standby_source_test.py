@@ -12,7 +12,7 @@ from conditions import expect_condition
 from proxy import Proxy
 from standby import Load, Relay, Source, Standby, restore_source, short_leases_remain, value_of
 
-VERSIONS = ['3.5', pytest.param('3.7', marks=pytest.mark.ci)]
+VERSIONS = ['3.5', pytest.param('3.7', marks=pytest.mark.nightly)]
 MB = 1_000_000
 
 
@@ -73,7 +73,7 @@ def faults(t, version, history_s, secs, interval_s):
           f'0 failed, no alarm, {snapshots} of {allowed} allowed snapshots; revision, hash, compact revision: {s.assert_equal()}')
 
 
-@pytest.mark.ci
+@pytest.mark.nightly
 def test_faults(t):
     faults(t, '3.7', history_s=15, secs=1, interval_s=3600)
 

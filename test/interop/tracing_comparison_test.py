@@ -41,7 +41,7 @@ def show(spans, parent, depth=1):
             show(spans, s['id'], depth + 1)
 
 
-@pytest.mark.parametrize('version', ['3.5', '3.6', pytest.param('3.7', marks=pytest.mark.ci)])
+@pytest.mark.parametrize('version', ['3.5', '3.6', pytest.param('3.7', marks=pytest.mark.nightly)])
 def test_spans_match_etcd(t, version):
     program = str(reference.build_go_client(t.build, reference.HERE / 'tracing', 'tracing'))
     address, output = f'127.0.0.1:{free_port()}', t.dir / 'spans.json'

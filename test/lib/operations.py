@@ -41,9 +41,7 @@ chmod +x /usr/local/bin/scp; mkdir -p /srv/backups'''
 # mark: the machine in the title, or None. setup: BUILT_IN, OWN, or None for both.
 Block = collections.namedtuple('Block', 'page section number mark setup text')
 
-# CI runs the default setup, and the nightly suite runs the other.
-both_setups = pytest.mark.parametrize('setup', [pytest.param(BUILT_IN, id='pki'),
-                                                pytest.param(OWN, id='openssl', marks=pytest.mark.nightly)])
+both_setups = pytest.mark.parametrize('setup', [BUILT_IN, OWN], ids=['pki', 'openssl'])
 
 _executed = set()  # (page, number) of the blocks that the current test has run, or skipped for their setup
 _covered = set()  # (page, heading or None), from covers()
