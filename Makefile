@@ -152,7 +152,7 @@ containers: image
 .PHONY: release-check
 nightly release-check: all
 	@tools/deps.sh build $@
-	@tools/run_tests.py --build $(BUILD) --tier $@ $(GIVEN_SEED) $(if $(ONLY),--only $(ONLY),$(if $(filter-out 0,$(RESUME)),--resume))
+	@tools/run_tests.py --build $(BUILD) --tier $@ $(GIVEN_SEED) $(if $(ONLY),--only $(ONLY),$(if $(filter-out 0 no false,$(RESUME)),--resume))
 
 ### Simulator and fault injection
 

@@ -5,7 +5,7 @@ usage: tools/fuzz.py [--seconds 600] [--seed N] [TARGET...]   search for bugs; t
        tools/fuzz.py --smoke [TARGET...]                      for CI: unoptimized, one second each, with a fixed seed
 
 Each target starts from its seeds in test/fuzz/corpus. A search also uses the corpus in $FUZZ_CORPUS (default: fuzz-corpus), extends it and
-minimizes it. An input that fails is saved in its subdirectory `findings`, and fails every later search until the bug is fixed.
+minimizes it. An input that fails stays in its subdirectory `findings` with the log, and every later search replays it first.
 """
 import argparse
 import dataclasses
@@ -17,6 +17,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
@@ -61,14 +62,11 @@ class Target:
         output = self.log.read_text(errors='replace')
         reports = [line for line in output.splitlines() if 'runtime error:' in line and HARMLESS_REPORT not in line]
         if status != 0 or reports:
-            raise TargetFailed('\n'.join([f'ended with {status}; see {self.log}', *reports, *output.splitlines()[-40:]]))
+            raise TargetFailed('\n'.join([f'ended with {status}', *reports, *output.splitlines()[-40:]]))
         return output
 
-    def replay_findings(self):
-        """An input that no longer fails joins the corpus."""
-        for path in sorted(self.findings.iterdir()):
-            self.run(path)
-            path.replace(self.corpus / path.name)
+    def failed_inputs(self):
+        return [path for path in sorted(self.findings.iterdir()) if path.suffix != '.log' and not path.name.startswith('slow-unit-')]
 
     def fuzz(self, seconds, seed):
         """Returns the number of executions and of covered edges."""
@@ -78,16 +76,16 @@ class Target:
         output = self.run(f'-max_total_time={seconds}', f'-seed={seed}', f'-entropic={entropic}', self.corpus, *seeds, seconds=seconds)
         done = re.search(r'^#(\d+)\s+DONE\s+cov: (\d+)', output, re.M)
         if not done:
-            raise TargetFailed(f'reported no coverage; see {self.log}')
+            raise TargetFailed('reported no coverage')
         return int(done[1]), int(done[2])
 
     def minimize(self):
         """Removes the inputs that add no coverage. An interruption loses none of the others."""
-        known = set(self.findings.iterdir())
+        known = self.failed_inputs()
         with tempfile.TemporaryDirectory() as merged:
             self.run('-merge=1', merged, self.corpus)
-            if any(not path.name.startswith('slow-unit-') for path in set(self.findings.iterdir()) - known):
-                raise TargetFailed(f'an input failed during the minimization; see {self.log}')
+            if self.failed_inputs() != known:
+                raise TargetFailed('an input failed during the minimization')
             needed = set(os.listdir(merged))
             shutil.copytree(merged, self.corpus, dirs_exist_ok=True)
         for path in self.corpus.iterdir():
@@ -100,13 +98,16 @@ def run_target(target, seconds, args):
     for directory in (target.corpus, target.findings):
         directory.mkdir(parents=True, exist_ok=True)
     try:
-        target.replay_findings()
+        for path in target.failed_inputs():
+            target.run(path)
         executions, edges = target.fuzz(seconds, args.seed)
         if not args.smoke:
             target.minimize()
     except TargetFailed as e:
-        inputs = sorted(target.findings.iterdir()) or [f'-runs=0 {target.corpus}']
-        print(f'FAILED {target.name}: {e}\n' + ''.join(f'replay: {target.program} {path}\n' for path in inputs), end='', flush=True)
+        log = shutil.copy(target.log, target.findings / time.strftime('%Y%m%d-%H%M%S.log'))
+        inputs = target.failed_inputs() or [f'-runs=0 {target.corpus}']
+        replays = ''.join(f'replay: {target.program} -timeout={INPUT_HANG_S} {path}\n' for path in inputs)
+        print(f'FAILED {target.name} (see {log}): {e}\n{replays}', end='', flush=True)
         return False
     print(f'{target.name:20} {seconds:7} {executions:11} {edges:6} {len(os.listdir(target.corpus)):6}\n', end='', flush=True)
     return True

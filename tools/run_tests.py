@@ -7,7 +7,7 @@ test/allowed_skips.txt does not list. Logs, JUnit files and each suite's result 
 usage: tools/run_tests.py [--build build] --only NAME,...      run these suites, or sets of suites
        tools/run_tests.py [--build build] --summary NAME,...   print their saved results
        tools/run_tests.py [--build build] --tier TIER          begin a run of nightly or release-check, and record each result
-       tools/run_tests.py [--build build] --tier TIER --resume        run the suites that have not passed in that run, with its seed
+       tools/run_tests.py [--build build] --tier TIER --resume        continue that run with its seed; a failed suite waits for a change
        tools/run_tests.py [--build build] --tier TIER --only NAME,... repeat these suites of that run
        tools/run_tests.py --list
 
@@ -60,8 +60,8 @@ INTERRUPT_S = 30  # for an interrupted job to print where it was and to clean up
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 PROGRESS_S = 60
 REPLAYS_MAX = 20  # in the summary of one suite
-# These would hide failures: the first can deselect tests, and the second overwrites the expected output of golden scripts.
-IGNORED_VARIABLES = ('PYTEST_ADDOPTS', 'REWRITE')
+# These would hide failures: they deselect tests, overwrite the expected output of golden scripts, or narrow a make target.
+IGNORED_VARIABLES = ('PYTEST_ADDOPTS', 'REWRITE', 'MAKEFLAGS', 'ARGS', 'T', 'MEMBERS', 'ETCD_MEMBERS')
 
 
 def job_environment():
@@ -367,7 +367,7 @@ def suite_names(text):
     return list(dict.fromkeys(names))
 
 
-def run_suites(runner, names, on_result=lambda name, result: None):
+def run_suites(runner, names):
     omitted = suite_names(os.environ.get('TESTS_OMIT', ''))
     runner.directory.mkdir(parents=True, exist_ok=True)
     for name in names:
@@ -382,7 +382,7 @@ def run_suites(runner, names, on_result=lambda name, result: None):
             runner.finish_background()
             names = [name for name in names if name not in waiting + computing]
         for name in names:
-            on_result(name, runner.run_suite(name, SUITES[name][1]))
+            runner.run_suite(name, SUITES[name][1])
     finally:
         if runner.background is not None:
             runner.background.stop()
@@ -394,7 +394,7 @@ def open_record():
 
 def run_tier(args):
     """Begins or continues the tier's run. A continued run keeps its seed, so that it meets a failure again."""
-    tier, record, commit = args.tier, open_record(), test_record.current_commit()
+    tier, record = args.tier, open_record()
     if not args.resume and not args.only:
         record.begin(tier, args.seed or test_record.new_seed())
     elif tier not in record.runs:
@@ -407,13 +407,19 @@ def run_tier(args):
     if not names:
         sys.exit(f'the last run is complete, so nothing was tested. Begin a new one with: make {tier}')
     runner = Runner(args.build, record.runs[tier]['seed'])
+    record.reopen(tier, names)
+    done = []
     try:
-        run_suites(runner, names, lambda name, result: record.add(tier, name, commit, result))
+        for name in names:
+            commit = test_record.current_commit()
+            if args.only or not record.has_failed_on(tier, name, commit):
+                record.add(tier, name, commit, runner.run_suite(name, SUITES[name][1]))
+                done.append(name)
     finally:
         print(f'\n{record.verdict(tier)} See {test_record.PAGE}.')
         if record.pending(tier):
-            print(f'To continue: make {tier} RESUME=1')
-    return test_results.summarize(runner.directory, names)
+            print(f'To continue, commit the fix of any failure, and run: make {tier} RESUME=1')
+    return test_results.summarize(runner.directory, done, [name for name in record.pending(tier) if name not in done])
 
 
 def interrupt(*_):
@@ -454,4 +460,7 @@ def main():
 
 
 if __name__ == '__main__':
-    sys.exit(main())
+    try:
+        sys.exit(main())
+    except KeyboardInterrupt:
+        sys.exit('interrupted')

@@ -51,10 +51,9 @@ class Totals:
 def run_batch(exe, first, count, total, scenario=''):
     """Runs `count` seeds. A batch that crashes or hangs is repeated seed by seed to find the failing one."""
     timeout_s = SEED_MAX_S * (SEEDS_PER_BATCH if scenario == 'all' else count)
+    command = [exe, '--from', str(first), '--count', str(count), *(['--scenario', scenario] if scenario else [])]
     try:
-        r = subprocess.run([exe, '--from', str(first), '--count', str(count),
-                            *(['--scenario', scenario] if scenario else [])], stdout=subprocess.PIPE,
-                           stderr=subprocess.STDOUT, text=True, errors='replace', timeout=timeout_s)
+        r = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors='replace', timeout=timeout_s)
         text, code = r.stdout, r.returncode
     except subprocess.TimeoutExpired:
         text, code = '', 'timeout'
@@ -64,6 +63,8 @@ def run_batch(exe, first, count, total, scenario=''):
             with total.lock:
                 print(broken, flush=True)
     elif count > 1:
+        # The batch counts even if each seed passes alone, because one may have corrupted the memory of another.
+        total.fail(f'a batch died ({code})\nreplay: {" ".join(command)}')
         for seed in range(first, first + count):
             run_batch(exe, seed, 1, total, scenario)
     else:

@@ -144,12 +144,12 @@ def of_meson(name, status, output, log):
     return result
 
 
-def summarize(directory, suites):
+def summarize(directory, suites, unfinished=()):
     """Prints the saved results of `suites` and their total. Returns the exit status of the run.
 
-    A suite without a saved result did not run, which is a failure.
+    A suite without a saved result did not run, which is a failure. So is each suite in `unfinished`.
     """
-    total, lines = Result(), []
+    total, lines = Result(failed=len(unfinished), notes=[f'FAILED {suite}: has not passed in this run' for suite in unfinished]), []
     for suite in suites:
         path = directory / f'{suite}.json'
         if path.exists():

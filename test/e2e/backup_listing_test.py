@@ -72,7 +72,6 @@ def test_s3_listing_is_complete_or_an_error(t):
         assert not (t.dir / f'{name}.db').exists()
 
 
-@pytest.mark.nightly
 def test_a_broken_link_does_not_hide_objects(t):
     """The target of a link may be on a volume that is not mounted."""
     path, url = repository(t)

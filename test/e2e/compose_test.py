@@ -5,8 +5,6 @@ their commands, variables and volumes, because the test machine has no Docker en
 import json
 import shlex
 
-import pytest
-
 import conda
 from cairn_test import ROOT, until
 from machines import ADDRESSES, ADMIN, Site
@@ -15,7 +13,6 @@ from operations import read
 USER = 65532  # of the image
 
 
-@pytest.mark.nightly
 def test_documented_commands(t):
     compose = conda.install(t.build, 'docker-compose', 'docker-compose').parent.rglob('docker-compose')
     program = next(path for path in compose if path.is_file())

@@ -330,7 +330,6 @@ def binary(request, t):
     return t.reference('3.7')['etcd'] if request.param == 'etcd' else None
 
 
-@pytest.mark.nightly
 def test_one_member_restarts(t, binary):
     s = t.server(args=ARGS, binary=binary, name='cairn' if binary is None else 'etcd').start()
 

@@ -219,9 +219,12 @@ def test_a_tier_resumes_on_another_machine(t, tree, tier):
     status, ran, seeds = run(fails=names[1], dies=names[3])
     assert (status, ran, len(seeds)) == (9, names[:4], 1)
     assert f'not passed in it: `{names[1]}`, `{names[3]}`' in page.read_text() and '1 passed, 1 failed' in page.read_text()
-    assert run('--resume', fails=names[1]) == (1, [names[1], *names[3:]], seeds)
+    assert run('--resume') == (1, names[3:], seeds)  # no retry on the same commit
+    assert run('--only', names[0]) == (1, names[:1], seeds)
     assert run('--only', names[1]) == (0, [names[1]], seeds) and 'Every suite has passed' in page.read_text()
-    assert run('--resume') == (1, [], set())
+    assert f'`{names[1]}` failed on' in page.read_text() and run('--resume') == (1, [], set())
+    run('--only', names[0], dies=names[0])
+    assert run('--resume') == (0, names[:1], seeds)
     # The results of the previous run do not count for a new one.
     assert run(dies=names[0])[2] != seeds and 'Every suite has passed' not in page.read_text()
     assert run('--resume')[:2] == (0, names)
@@ -244,7 +247,7 @@ def test_exposed_fuzz_targets_get_most_of_the_time():
     assert fuzz.durations(['hpack'], 600) == {'hpack': 600}
 
 
-def test_a_fuzz_finding_is_kept_until_it_is_fixed(t):
+def test_a_fuzz_finding_is_kept_and_replayed(t):
     target = fuzz.Target('planted', t.dir, t.dir / 'store')
     target.program.parent.mkdir(parents=True)
 
@@ -254,10 +257,10 @@ def test_a_fuzz_finding_is_kept_until_it_is_fixed(t):
         return fuzz.run_target(target, 2, types.SimpleNamespace(seed=1, smoke=False))
 
     assert not passes('__builtin_trap()')
-    [finding] = target.findings.iterdir()
+    [finding] = target.failed_inputs()
     assert not passes('__builtin_trap()') and f'Running: {finding}' in target.log.read_text()
     for n in range(50):
         (target.corpus / f'redundant{n}').write_text(f'{n}')
-    assert passes('') and not finding.exists()
+    assert passes('') and finding.exists()
     kept = [path.read_bytes() for path in target.corpus.iterdir()]
     assert len(kept) < 5 and any(data.startswith(b'\7') for data in kept), kept
