@@ -94,10 +94,46 @@ static void want_write(void *arg)
     (void)arg;
 }
 
+static void ignore_end(void *user, struct h2_stream *st)
+{
+    (void)user;
+    (void)st;
+}
+
+static void ignore_data(void *user, struct h2_stream *st, struct slice bytes)
+{
+    (void)bytes;
+    ignore_end(user, st);
+}
+
+static void ignore_header(void *user, struct h2_stream *st, struct slice name, struct slice value)
+{
+    (void)name;
+    ignore_data(user, st, value);
+}
+
+static void ignore_headers_end(void *user, struct h2_stream *st, bool is_end)
+{
+    (void)is_end;
+    ignore_end(user, st);
+}
+
+static void ignore_close(void *user, struct h2_stream *st, uint32_t code)
+{
+    (void)code;
+    ignore_end(user, st);
+}
+
+/* The connection frees its call afterward, so the stream must get a new owner. */
 static void http_request(void *arg, struct h2_stream *st)
 {
+    static const struct h2_stream_ops ignore = {.on_header = ignore_header,
+                                                .on_headers_end = ignore_headers_end,
+                                                .on_data = ignore_data,
+                                                .on_end = ignore_end,
+                                                .on_close = ignore_close};
     (void)arg;
-    (void)st;
+    h2_stream_set_ops(st, &ignore, NULL);
 }
 
 static const struct grpc_conn_ops conn_ops = {want_write, http_request, NULL};
