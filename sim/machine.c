@@ -28,7 +28,7 @@ enum {
 
 #define REPORTS(p, event) (!(p)->is_retired && (p)->config.events->event != NULL)
 
-static void on_switched(void *process)
+static void on_restart(void *process)
 {
     sim_process_stop(process);
 }
@@ -38,7 +38,7 @@ static void on_serving(void *process)
     struct sim_process *p = process;
     if (p->standby != NULL) {
         p->is_following = true;
-        standby_start(p->standby, p->node, on_switched, p);
+        standby_start(p->standby, p->node, on_restart, p);
     }
     if (REPORTS(p, on_ready)) {
         p->config.events->on_ready(p->config.arg);
@@ -220,7 +220,6 @@ static void process_run(void *process)
         .without = c->without == NULL ? "" : c->without,
         .key_file = "",
         .repairs = c->repairs,
-        .has_standby_source = c->standby_of != NULL,
         .open_member = open_member,
         .open_standby = open_standby,
         .is_canceled = is_canceled,
@@ -238,6 +237,7 @@ struct node_config sim_node_config(struct driver_config driver)
 {
     static const struct node_events events = {.on_serving = on_serving,
                                               .on_ended = on_ended,
+                                              .on_marked = on_restart,
                                               .on_fatal = on_fatal,
                                               .on_removed = on_removed,
                                               .on_join_change = on_join_change,
@@ -265,6 +265,7 @@ struct sim_process *sim_process_start(struct sim_processes *all, struct sim_host
     *p = (struct sim_process){.owner = all, .host = host, .config = *config};
     p->config.node.env = env;
     p->config.node.arg = p;
+    p->config.node.has_standby_source = config->standby_of != NULL;
     if (config->restore_bucket != NULL) {
         p->restore_store = sim_bucket_open(config->restore_bucket, env, false);
     }

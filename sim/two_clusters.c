@@ -58,7 +58,7 @@ struct machine {
     enum verb { RESTORE, REJOIN, CANCEL } verb;
     struct manual_restore_options options;
     uint64_t rejoin_id;
-    bool has_succeeded, must_restart;
+    bool has_succeeded, must_start;
 
     /* Its settings. */
     char name[8], list[LIST_BYTES];
@@ -165,7 +165,7 @@ static void settings_reset(struct cluster *c)
 static void stop(struct machine *m)
 {
     m->start_ms = UINT64_MAX;
-    m->must_restart = false;
+    m->must_start = false;
     if (m->process != NULL || m->command != NULL) {
         m->host = sim_machine_crash(m->host, m->process != NULL ? m->process : m->command,
                                     draw(2) == 0, &w.prng);
@@ -351,12 +351,10 @@ static void supervise(struct machine *m)
         m->process = NULL;
         start_soon(m);
     }
-    if (m->must_restart && m->process == NULL) {
-        m->must_restart = false;
+    if (m->must_start && m->process == NULL) {
         start_soon(m);
-    } else if (m->must_restart && m->process->node != NULL) {
-        sim_process_stop(m->process); /* a waiting process reads the marker by itself */
     }
+    m->must_start = false;
 }
 
 static void machine_poll(struct machine *m)
@@ -624,10 +622,10 @@ static void on_output(void *process, const char *text)
     log_info(text, LOG_STR("on", machine_of(process)->name));
 }
 
-static int on_restart(void *process, struct buf *error)
+static int on_start(void *process, struct buf *error)
 {
     (void)error;
-    machine_of(process)->must_restart |= sim_process_is_alive(process);
+    machine_of(process)->must_start |= sim_process_is_alive(process);
     return 0;
 }
 
@@ -635,6 +633,9 @@ static int on_restart(void *process, struct buf *error)
 static int on_question(void *process, enum restore_question question, struct buf *error)
 {
     (void)error;
+    if (question == RESTORE_ASK_RESUME) {
+        return draw(4) == 0 ? ERR_REJECTED : 0;
+    }
     return question == RESTORE_ASK_OLDER && machine_of(process)->options.source == RESTORE_FROM_DISK
                ? ERR_REJECTED
                : 0;
@@ -664,7 +665,7 @@ static void command_start(struct machine *m, enum verb verb, uint64_t source, co
     m->has_succeeded = false;
     m->options =
         (struct manual_restore_options){.wait_ms = draw(ACCIDENT_MS / 2),
-                                        .restart = on_restart,
+                                        .start = on_start,
                                         .source = sources[source],
                                         .path = "",
                                         .snapshot = w.snapshot,
@@ -672,6 +673,7 @@ static void command_start(struct machine *m, enum verb verb, uint64_t source, co
                                                    source == 1 ? w.snapshot_revision : 0},
                                         .request_hash = source,
                                         .skips_hash_check = true,
+                                        .drops_leases = draw(4) == 0,
                                         .confirm = on_question};
     c.command = command_run;
     c.without = without;

@@ -14,24 +14,28 @@ x-member: &member
   restart: on-failure
   read_only: true
   cap_drop: [ALL]
-  environment:
-    CAIRN_JOIN: m1,m2,m3
-    CAIRN_PKI_DIR: /secrets/pki/member
+  entrypoint: [/usr/bin/cairn] # without the image's default flags
+
+# The settings are variables, so that `docker compose exec m1 cairnctl restore` has them too.
+x-settings: &settings
+  ETCD_DATA_DIR: /var/lib/cairn/default
+  CAIRN_JOIN: m1,m2,m3
+  CAIRN_PKI_DIR: /secrets/pki/member
 
 services:
   m1:
     <<: *member
-    command: [--name=m1, --data-dir=/var/lib/cairn/default]
+    environment: {<<: *settings, ETCD_NAME: m1}
     volumes: [m1:/var/lib/cairn, secrets:/secrets:ro]
     ports: ["127.0.0.1:2379:2379"]
   m2:
     <<: *member
-    command: [--name=m2, --data-dir=/var/lib/cairn/default]
+    environment: {<<: *settings, ETCD_NAME: m2}
     volumes: [m2:/var/lib/cairn, secrets:/secrets:ro]
     ports: ["127.0.0.1:22379:2379"]
   m3:
     <<: *member
-    command: [--name=m3, --data-dir=/var/lib/cairn/default]
+    environment: {<<: *settings, ETCD_NAME: m3}
     volumes: [m3:/var/lib/cairn, secrets:/secrets:ro]
     ports: ["127.0.0.1:32379:2379"]
 

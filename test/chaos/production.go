@@ -3,7 +3,6 @@ package main
 // The production profile sets the cluster up as the documentation does, with every feature on. See docs/internals/chaos.md.
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -134,28 +133,15 @@ func (c *cluster) restoreCluster(finalRevision int64) (restores []restore) {
 	return restores
 }
 
-// runRestore restarts the member when the command asks its user to.
 func (c *cluster) runRestore(m *member) error {
 	args := inNamespace(m, "timeout", fmt.Sprint(2*hangTimeout.Seconds()), c.cfg.program("cairnctl"), "restore", "--to=latest",
 		"--backup-key="+keyFile("backup"), "--no-service", "--yes")
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env = append(childEnvironment(), m.environment...)
-	output, err := cmd.StdoutPipe()
-	cmd.Stderr = cmd.Stdout
-	if err = errors.Join(err, cmd.Start()); err != nil {
-		return err
-	}
-	last := ""
-	for lines := bufio.NewScanner(output); lines.Scan(); {
-		last = lines.Text()
-		fmt.Println("cairnctl restore:", last)
-		if strings.HasPrefix(last, "Stop this machine's member") {
-			kill(m)
-			err = errors.Join(err, m.start())
-		}
-	}
-	if err = errors.Join(err, cmd.Wait()); err != nil {
-		return fmt.Errorf("%s: %w", last, err)
+	output, err := cmd.CombinedOutput()
+	fmt.Printf("cairnctl restore:\n%s", output)
+	if err != nil {
+		return fmt.Errorf("%s: %w", output, err)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ Bitnami's chart (a real etcd stands in), a real S3, and a network plugin that en
 """
 import json
 import re
+import time
 
 import pytest
 
@@ -91,6 +92,21 @@ class Release:
         claims, pods = (' '.join(f'{prefix}cairn-{i}' for i in numbers) for prefix in ('data-', ''))
         # kubectl may wait forever for several pods that are created again: kubernetes/kubernetes#135562.
         self.sh(f'kubectl delete pvc {claims} --wait=false; kubectl delete pod {pods} --wait=false')
+
+    def restore(self, command, rejoining=()):
+        """Runs one of the page's commands, and its `rejoin` in these pods. No container may restart."""
+        def containers():
+            return self.sh(f'kubectl get pods {MEMBER_PODS} -o jsonpath={{..containerID}}')
+
+        before, output = containers(), self.k.site.shared / 'restore.out'
+        self.sh(f': > restore.out; (echo yes | {command.strip()} && echo exit 0 || echo exit 1) > restore.out 2>&1 &')
+        for pod in rejoining:
+            found = self.node.until('the ID', lambda: re.search(r'cairnctl rejoin (\w+)\n|^exit', output.read_text(), re.M))
+            assert found[1], found.string
+            self.sh(blocks('Recover')[-1].replace('cairn-1', pod).replace('ID', found[1]))
+        self.node.wait_for('grep -q ^exit restore.out')
+        print(f'$ {command.strip()}\n{output.read_text()}kubectl exec: {1 + len(rejoining)} times', flush=True)
+        assert output.read_text().endswith('exit 0\n') and containers() == before
 
     def wait_for_log(self, pod, text):
         self.node.wait_for(f'grep -q "{text}" <(kubectl logs {pod})')
@@ -206,18 +222,22 @@ def test_disasters(t):
 
     r.lose_volumes(1, 2)
     r.wait_for_log('cairn-1', 'the cluster has no leader')
-    empty, restore = blocks('Recover')
-    r.set(storage={'generation': 2})
-    r.sh(empty)
-    r.wait_for_log('cairn-0', 'no member responds')
-    assert_no_member_responds(r, f'{UPGRADE} --set replicas=1', 'upgrade')
-    assert_no_member_responds(r, 'helm rollback cairn 2', 'rollback')
-    r.sh(restore)
-    r.wait_healthy(3)
-    r.sh(f'{UPGRADE} --wait')
+    r.wait_for_log('cairn-2', 'the cluster has no leader')
+    r.restore(blocks('Recover')[2])
     r.start_load()
     r.check('recovered from one volume', 3)
     r.stop_load()
+
+    # A new generation gives every pod an empty directory.
+    r.set(storage={'generation': 2})
+    r.sh(f'kubectl exec cairn-0 -- cairnctl backup wait; {UPGRADE} --set backup.restore=refuse; kubectl delete pod {MEMBER_PODS} --wait=false')
+    for i in range(3):
+        r.wait_for_log(f'cairn-{i}', 'contains a backup up to')
+    assert_no_member_responds(r, f'{UPGRADE} --set replicas=1', 'upgrade')
+    assert_no_member_responds(r, 'helm rollback cairn 2', 'rollback')
+    r.restore(blocks('Recover')[3])
+    r.check('total loss', 3, has_load=False)
+    r.sh(f'{UPGRADE} --wait')
     assert 'Set storage.generation to 2' in r.sh(f'{UPGRADE} --set storage.generation=1', ok=False)
     r.sh('helm rollback cairn 1 --timeout=15s', ok=False)
     assert 'CreateContainerConfigError' in r.sh('kubectl get pods')
@@ -228,6 +248,42 @@ def test_disasters(t):
     r.lose_volumes(0, 1, 2)
     r.node.until('a new cluster', lambda: (found := r.members()) and not set(found.values()) & set(before.values()))
     r.check('all volumes lost', 3, has_load=False)
+
+
+def with_writes(t, size):
+    r = Release(t, replicas=size)
+    r.add_backup()
+    r.sh('\n'.join(blocks('Install')))
+    r.start_load()
+    r.check('bootstrap', size)
+    r.stop_load()
+    return r
+
+
+def test_restore_a_snapshot_and_a_point_in_time(t):
+    r, others = with_writes(t, 3), ('cairn-1', 'cairn-2')
+    accident = f'cairnctl {r.client} del load/ --prefix; cairnctl {r.client} backup wait'
+    r.sh(f'cairnctl {r.client} snapshot save snapshot.db; {accident}')
+    r.restore(blocks('Recover')[0], others)
+    r.check('snapshot', 3, has_load=False)
+
+    time.sleep(4)
+    before = time.time()
+    time.sleep(8)
+    r.sh(accident)
+    r.restore(blocks('Recover')[1].replace('-10m', f'-{time.time() - before:.0f}s'), others)
+    r.check('point in time', 3, has_load=False)
+
+
+def test_restore_a_corrupt_single_replica(t):
+    r = with_writes(t, 1)
+    r.sh('kubectl exec cairn-0 -- cairnctl backup wait; kubectl scale statefulset cairn --replicas=0')
+    r.node.wait_for('! kubectl get pod cairn-0')
+    volume = r.k.get(f'pv {r.k.get("pvc data-cairn-0")["spec"]["volumeName"]}')['spec']
+    r.sh(f'truncate -s 8192 {(volume.get("local") or volume["hostPath"])["path"]}/1/member/snap/db; kubectl scale statefulset cairn --replicas=1')
+    r.wait_for_log('cairn-0', 'waits for a repair or a restore')
+    r.restore(blocks('Recover')[3])
+    r.check('corrupt single replica', 1, has_load=False)
 
 
 def issue_certificates(r):

@@ -26,7 +26,7 @@ def test_documented_commands(t):
     def run(name, args, suffix=''):
         s = services[name]
         words = [f'{key}={value}' for key, value in s['environment'].items()]
-        words += [*(s.get('entrypoint') or ['/usr/bin/cairn']), *(args or s['command'])]
+        words += [*s['entrypoint'], *(args or [])]
         command = f'setpriv --reuid={USER} --regid={USER} --clear-groups env {shlex.join(words)} {suffix}'
         return site[name if name in members else ADMIN].sh(command, cwd=s.get('working_dir', '/'))[0]
 

@@ -100,7 +100,8 @@ def test_bad_input_changes_nothing(t):
     refused(f'{JOIN} --pki=pki --name=m9', 'no entry called m9')
     refused(f'{JOIN} --pki=empty', '--pki must be the directory from')
     refused(f'{JOIN} --pki=pki --backup-to=/srv/backups/prod', 'must begin with file://')
-    refused(f'{JOIN} --pki=pki --backup-to=file:///mnt/prod', 'not on a mounted file system')
+    refused(f'{JOIN} --pki=pki --backup-to=file:///mnt/prod', 'not a mount point')
+    refused(f'{JOIN} --pki=pki --backup-to=file:///srv/empty/prod', 'not a mount point')  # /srv is one
     refused(f'{JOIN} --pki=pki --backup-to=file:///tmp/prod', 'cannot access /tmp')
     refused(f'{JOIN} --pki=pki --restore=latest', '--restore requires --backup-to')
     assert 'Run it as root' in r.at('m1', f'setpriv --reuid=nobody cairnctl install {JOIN} --pki=pki', ok=False)[1]
@@ -124,7 +125,7 @@ def test_bad_input_changes_nothing(t):
     refused(f'{JOIN} --pki=pki', 'is a symbolic link')
     r.at('m1', f'rm /etc/default/cairn; mkdir -p {DROP_INS}; '
                rf'printf "[Service]\nEnvironment=ETCD_DATA_DIR=/var/lib/cairn/trial\n" > {DROP_INS}/own.conf')
-    refused(f'{JOIN} --pki=pki', 'own.conf sets the data or WAL directory')
+    refused(f'{JOIN} --pki=pki', '/var/lib/cairn/trial has the data of the member')
     r.at('m1', f'rm {DROP_INS}/own.conf')
 
     # The entry is found by its address, and the administrator's directory configures the client.

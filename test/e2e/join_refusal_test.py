@@ -175,7 +175,7 @@ def test_corrupt_data_is_kept_and_the_advice_works(t):
     m = c.members[0]
     m.stop()
     shutil.rmtree(m.data_dir / 'member/wal')
-    assert m.start().process.wait(HANG_S) == 1
+    m.start().wait_for_log('waits for a repair or a restore')
     assert f'move {m.data_dir} aside' in m.log() and c.listed() == before
     m.data_dir.rename(t.dir / 'aside')
-    c.wait_replaced(m.start(), before)
+    c.wait_replaced(m, before)

@@ -20,7 +20,7 @@ not_run('how-to/tracing.md', 'Verify', 'needs a collector; test/e2e/tracing_test
 not_run(INSTALL, 'Install Debian packages', 'test/package/deb_test.py builds and installs the packages')
 not_run('how-to/containers.md', 'Steps', 'needs a container runtime', count=3)
 not_run('how-to/containers.md', 'Run three members with Compose', 'test/e2e/compose_test.py runs it without containers')
-for section, blocks in {'Install': 2, 'Change settings or the version': 1, 'Replace a volume': 1, 'Scale down': 2, 'Recover': 2,
+for section, blocks in {'Install': 2, 'Change settings or the version': 1, 'Replace a volume': 1, 'Scale down': 2, 'Recover': 5,
                         'After a refused rollback': 1, "Move from Bitnami's chart": 3}.items():
     not_run('how-to/helm.md', section, 'test/containers/helm_test.py runs it in Kubernetes', count=blocks)
 not_run('how-to/helm.md', 'Create the Secrets without cairnctl', 'test/containers/helm_test.py runs it in Kubernetes')

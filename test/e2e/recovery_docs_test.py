@@ -163,19 +163,22 @@ def replacement(r):
 
 
 def growing(r):
-    copy, install, settings, verify = r.blocks(ADD, 4)
+    copy, install, settings, restart, verify = r.blocks(ADD, 5)
     r.run(copy)
     r.run_at_home(install, 'm4', 'm5')
     r.run(settings)
+    restart_one_by_one(r, restart)
     assert (members := r.run(verify)).count(' started') == 5 and 'true' not in members, members
 
 
 def shrinking(r):
-    remove, disable, settings, verify = r.blocks(REMOVE, 4)
+    remove, disable, settings, restart, verify = r.blocks(REMOVE, 5)
     r.run(remove)
     until('the removed member has exited', lambda: r.at('m4', 'systemctl show -P MainPID cairn')[0] == '0\n')
     r.run_at_home(disable, 'm4', 'm5')
-    r.run_all([settings, verify])
+    r.run(settings)
+    restart_one_by_one(r, restart)
+    r.run(verify)
     assert r.member_names() == r.members
 
 
@@ -183,6 +186,8 @@ def new_address(r):
     *steps, verify = r.blocks(ADDRESS, 5)
     r.at('m3', 'ip addr add 10.0.0.33/24 dev eth0')  # the kernel keeps choosing the first address for its connections
     r.run_all(steps)
+    r.wait_healthy()
+    restart_one_by_one(r, steps[2])
     assert 'https://10.0.0.33:2380' in succeeds(r, verify)
 
 

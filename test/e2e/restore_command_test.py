@@ -1,11 +1,12 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests mistakes and interruptions of `cairnctl restore` and `rejoin` under real systemd. The simulator covers their order."""
 import re
+import time
 
 import pytest
 
 from backups import key_pair
-from cairn_test import until
+from cairn_test import ROOT, until
 from installed import Background, Installed
 from operations import DATA
 
@@ -51,6 +52,8 @@ def mistakes_change_nothing(r):
         fails(r, 'm1', f'cairnctl {command}', text)
     hide = "unshare --mount sh -c 'mount -t tmpfs none /srv/backups; cairnctl restore --yes snapshot.db'"
     fails(r, 'm1', hide, 'add --start-revision=4000000000')
+    other = f'set -a; . /etc/default/cairn; ETCD_NAME=m2 ETCD_DATA_DIR={DATA} CAIRN_PKI_EXTRA_HOSTS=10.0.0.1'
+    fails(r, 'm1', f'{other} cairnctl restore --no-service --yes snapshot.db', 'does not run on this machine')
     fails(r, 'admin', 'cairnctl restore snapshot.db', 'CAIRN_JOIN is not set')
     out = r.at('m1', 'cairnctl restore --dry-run snapshot.db --without=m9')[0]
     assert 'so 1 revisions will be undone' in out and 'm9 in --without is not' in out and 'has succeeded' not in out, out
@@ -58,7 +61,7 @@ def mistakes_change_nothing(r):
 
 
 def cancel(r):
-    run = Background(r, 'm1', 'cairnctl restore --from-disk')
+    run = Background(r, 'm1', 'cairnctl restore snapshot.db')
     restore_id = run.expect(ID)[1]
     fails(r, 'm2', f'cairnctl rejoin {restore_id[1:]}', f'm1: waits for the restore {restore_id}')
     fails(r, 'm2', 'cairnctl restore --yes snapshot.db', f'm1 coordinates another restore, {restore_id}')
@@ -184,9 +187,10 @@ def test_regret_and_lost_coordinator(t):
     run.kill()
     r.site['m3'].kill()
     fails(r, 'm1', 'cairnctl restore --yes snapshot.db', 'If m3 is lost, add --without=m3')
+    r.at('m1', 'systemctl stop cairn')
     run = Background(r, 'm1', 'cairnctl restore --no-service snapshot.db --without=m3')
-    run.expect("Stop this machine's member now")
-    r.at('m1', 'systemctl restart --no-block cairn')
+    run.expect('Start it now')
+    r.at('m1', 'systemctl start --no-block cairn')
     r.at('m2', run.expect(ID)[0])
     run.wait()
     r.at('m3', run.expect(ID)[0])
@@ -248,3 +252,67 @@ def test_a_later_restore_ends_the_wait(t):
     first.expect('Waiting for the vote of m3')
     second = Background(r, 'm3', 'cairnctl restore snapshot.db')
     assert f'the restore {second.expect(ID)[1]} has replaced this one' in first.wait(1)
+
+
+UNUSUAL_UNIT = rf"""mkdir -p /usr/lib/systemd/system/cairn.service.d /etc/systemd/system/cairn.service.d /etc/default
+cp {ROOT}/contrib/debian/etcd.conf /usr/lib/systemd/system/cairn.service.d
+sed -i /default.etcd/d /usr/lib/systemd/system/cairn.service
+cat > /etc/default/etcd <<'EOF'
+ETCD_DATA_DIR=/var/lib/\
+cairn/etcd
+MORE="--snapshot-count 777 --strict-reconfig-check"
+EOF
+cat > /etc/systemd/system/cairn.service.d/own.conf <<'EOF'
+[Service]
+Environment=ETCD_MAX_WALS=7 \
+    "ETCD_INITIAL_CLUSTER_TOKEN=a $b \"c\" 100%%"
+ExecStart=
+ExecStart=/usr/bin/cairn $MORE \
+    --max-txn-ops=333
+EOF"""
+
+
+def test_systemd_evaluates_the_settings(t):
+    r, data = Installed(t, names=('m1',)), '/var/lib/cairn/etcd'
+    r.at('m1', UNUSUAL_UNIT)
+    r.at('m1', 'cairnctl pki init; cairnctl install --join=m1=10.0.0.1 --pki=pki/member --bootstrap')
+    assert data in r.at('m1', 'systemctl show -P RequiresMountsFor cairn')[0]
+    r.at('m1', r"sed -i 's/^CAIRN_JOIN=m1=/&\\\n/' /etc/default/cairn")
+    r.at('m1', 'cairnctl put k old; cairnctl snapshot save snapshot.db; cairnctl put k new; systemctl stop cairn')
+    assert f'The old data is in {data}/' in r.at('m1', 'ETCD_DATA_DIR=/srv/wrong cairnctl restore --yes snapshot.db')[0]
+    assert r.at('m1', 'cairnctl get k --print-value-only')[0] == 'old\n'
+    exported = r.at('m1', 'cairnctl pki export /srv/exported; cat exported/etcd.env')[0].splitlines()
+    assert {'ETCD_MAX_WALS=7', 'ETCD_SNAPSHOT_COUNT=777', 'ETCD_STRICT_RECONFIG_CHECK=true', 'ETCD_MAX_TXN_OPS=333',
+            """ETCD_INITIAL_CLUSTER_TOKEN='a $b "c" 100%'"""} <= set(exported), exported
+
+    # The service's user replaces its directory with a link.
+    r.at('m1', f'systemctl stop cairn; mv {data} {data}.real; mkdir /srv/of-root; install -d -o nobody /srv/of-nobody')
+    for target in ('of-root', 'of-nobody', 'of-root/missing'):
+        r.at('m1', f'setpriv --reuid=cairn ln -sfn /srv/{target} {data}')
+        for command in ('restore --yes snapshot.db', 'restore --no-service --cancel', 'rejoin 1', 'install --join=m1=10.0.0.1 --pki=pki'):
+            fails(r, 'm1', f'cairnctl {command}', 'symbolic link that does not belong to root')
+    assert r.at('m1', 'find of-root of-nobody -mindepth 1; find /run -name "cairnctl-*"')[0] == ''
+    r.at('m1', f'ln -sfn {data}.real {data}; cairnctl restore --dry-run snapshot.db')
+
+    for path in ('/etc/default', '/etc/default/etcd'):
+        fails(r, 'm1', f'chown cairn {path}; cairnctl restore --dry-run snapshot.db', 'a user other than root can change')
+        r.at('m1', f'chown root {path}')
+    r.at('m1', "sed -i 's,=/usr/bin/cairn,=/usr/bin/nice cairn,' /etc/systemd/system/cairn.service.d/own.conf")
+    fails(r, 'm1', 'cairnctl restore --dry-run snapshot.db', 'Run `systemctl daemon-reload`')
+    fails(r, 'm1', 'systemctl daemon-reload; cairnctl restore --dry-run snapshot.db', 'runs /usr/bin/nice')
+
+
+@pytest.mark.nightly
+def test_the_watchdog_spares_a_fenced_server(t):
+    r, pid = started(t), 'systemctl show -P MainPID cairn'
+    r.at('m1', 'sed -i s/^WatchdogSec=.*/WatchdogSec=8/ /usr/lib/systemd/system/cairn.service; systemctl daemon-reload; systemctl restart cairn')
+    before = r.at('m1', pid)[0]
+    run = Background(r, 'm1', 'cairnctl restore snapshot.db')
+    rejoin = run.expect(ID)[0]
+    time.sleep(12)
+    for name in ('m2', 'm3'):
+        r.at(name, rejoin)
+    run.wait()
+    assert r.at('m1', pid)[0] == before
+    r.at('m1', f'kill -STOP {before}')
+    until('the watchdog works again', lambda: r.at('m1', pid)[0] != before)

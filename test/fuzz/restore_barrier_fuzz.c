@@ -25,6 +25,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct restore_barrier_status status;
     struct restore_barrier_status again;
+    struct restore_point point;
+    (void)!restore_point_decode(slice_make(data, size), &point);
     markers_check(slice_make(data, size));
     if (restore_barrier_status_decode(slice_make(data, size), &status) != 0) {
         return 0;

@@ -44,11 +44,14 @@ for node in null:3 zero:5 full:7 random:8 urandom:9; do
 done
 ln -s /proc/self/fd "$root/dev/fd"
 mount --bind "$SHARED" "$root/srv"
+mkdir -p "$root/srv/backups"
+mount --bind "$root/srv/backups" "$root/srv/backups"
 hostname "$NAME"
 ip link set lo up
 if [ "$INIT" != systemd ]; then
     rm -f "$root/usr/bin/systemctl"
     install -m 0755 "$REPO/test/lib/systemctl.py" "$root/usr/bin/systemctl"
+    ln -sf systemctl "$root/usr/bin/systemd-run"
 fi
 # Simulate a machine without etcd.
 rm -rf "$root"/etc/default/etcd "$root"/var/lib/etcd "$root"/usr/bin/etcd{,ctl,utl} "$root"/usr/lib/systemd/system/etcd.service

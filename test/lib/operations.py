@@ -35,7 +35,7 @@ SCP = r'''cat > /usr/local/bin/scp <<'EOF'
 target=${3#root@10.0.0.}
 mkdir -p /srv/m${target%:*} && cp -r "$2" /srv/m${target%:*}/${target#*:}
 EOF
-chmod +x /usr/local/bin/scp; mkdir -p /srv/backups'''
+chmod +x /usr/local/bin/scp'''
 
 # page: path below docs/. section: the nearest heading above the block. number: index among the page's `sh` blocks.
 # mark: the machine in the title, or None. setup: BUILT_IN, OWN, or None for both.

@@ -3,7 +3,7 @@
 
 It reads the installed unit with its drop-ins and supports what the how-to pages need: enable and disable (with
 --now), start, stop, restart, reload, daemon-reload and `show -P` of MainPID and ExecStart. As with Type=notify, a start returns when
-the service sends READY=1.
+the service sends READY=1. Plain `show`, and this program under the name systemd-run, provide what cairnctl needs to read the settings.
 """
 import grp
 import os
@@ -165,7 +165,27 @@ def disable(path):
             link.unlink()
 
 
+def show_all(path):
+    s = settings(path)
+    print('LoadState=loaded', f'User={s["User"][-1]}', f'Environment={" ".join(s.get("Environment", []))}',
+          f'ExecStart={{ argv[]={s["ExecStart"][-1]} ; ignore_errors=no }}', sep='\n')
+    for name in s.get('EnvironmentFile', []):
+        print(f'EnvironmentFiles={name.lstrip("-")} (ignore_errors={"yes" if name.startswith("-") else "no"})')
+
+
+def run_transient(args):
+    s = {}
+    while args[0].startswith('--'):
+        key, _, value = args.pop(0).removeprefix('--property=').partition('=')
+        s.setdefault(key, []).append(value)
+    with open(s['StandardOutput'][-1].removeprefix('file:'), 'w') as out:
+        subprocess.run(args, env=environment(s), stdout=out, check=True)
+
+
 def main():
+    if sys.argv[0].endswith('systemd-run'):
+        run_transient(sys.argv[1:])
+        return
     args = [a for a in sys.argv[1:] if a not in ('--now', '--no-block', '-P', 'MainPID', 'ExecStart')]
     now = '--now' in sys.argv
     verb, units = args[0], [unit_file(u.removesuffix('.service')) for u in args[1:]]
@@ -174,7 +194,9 @@ def main():
             enable(path)
         if verb == 'disable':
             disable(path)
-        if verb == 'show':
+        if verb == 'show' and '-P' not in sys.argv:
+            show_all(path)
+        elif verb == 'show':
             print(settings(path)['ExecStart'][-1] if 'ExecStart' in sys.argv else running(path) or 0)
         if verb == 'reload':
             os.kill(running(path), signal.SIGHUP)

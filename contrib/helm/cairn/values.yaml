@@ -36,7 +36,7 @@ rootPasswordSecret: ""
 storage:
   size: 8Gi
   className: "" # default: the cluster's default class
-  generation: 1 # the members use /var/lib/cairn/GENERATION. A recovery raises it, and it can never be lowered.
+  generation: 1 # the members use /var/lib/cairn/GENERATION. The recovery procedure of 0.4.0 raised it, and it can never be lowered.
 
 backup:
   to: "" # such as s3://bucket/prod?region=eu-central-1

@@ -211,6 +211,8 @@ char *env_path_join(const char *a, const char *b);
 /* Returns the parent directory of `path`, or "." if it has no slash. The caller frees the result
  * with mem_free. */
 char *env_path_dir(const char *path);
+/* Returns `path` or its nearest existing ancestor. The caller frees it. */
+char *env_path_existing(struct env_disk *d, const char *path);
 
 /* ---- exec: threads, jobs, timers ---- */
 

@@ -208,3 +208,14 @@ int env_file_copy(struct env_file *from, struct env_file *to, void (*on_bytes)(v
     mem_free(chunk);
     return err;
 }
+
+char *env_path_existing(struct env_disk *d, const char *path)
+{
+    char *found = mem_strdup(path);
+    while (strlen(found) > 1 && !env_exists(d, found)) {
+        char *parent = env_path_dir(found);
+        mem_free(found);
+        found = parent;
+    }
+    return found;
+}

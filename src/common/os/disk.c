@@ -9,6 +9,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
 #include <limits.h>
 #include <linux/fs.h>
 #include <stdlib.h>
@@ -631,8 +632,37 @@ int os_disk_free(const char *path, uint64_t *out_bytes)
     return 0;
 }
 
-bool os_is_on_mounted_file_system(const char *path)
+char *os_path_resolve(const char *path)
 {
-    struct stat root, st;
-    return stat("/", &root) == 0 && stat(path, &st) == 0 && st.st_dev != root.st_dev;
+    char real[PATH_MAX];
+    if (realpath(path, real) != NULL) {
+        return mem_strdup(real);
+    }
+    char *for_dir = mem_strdup(path), *for_name = mem_strdup(path);
+    const char *dir = dirname(for_dir);
+    char *parent = strcmp(dir, path) == 0 ? mem_strdup(dir) : os_path_resolve(dir);
+    char *resolved = env_path_join(parent, basename(for_name));
+    mem_free(parent);
+    mem_free(for_name);
+    mem_free(for_dir);
+    return resolved;
+}
+
+/* Device numbers miss a bind mount, and mistake a Btrfs subvolume. They serve before Linux 5.8. */
+bool os_is_mount_point(const char *path)
+{
+    struct statx dir, parent;
+    int fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC); /* triggers an automount */
+    if (fd < 0) {
+        return false;
+    }
+    bool exists = statx(fd, ".", 0, 0, &dir) == 0 && statx(fd, "..", 0, 0, &parent) == 0;
+    (void)close(fd);
+    if (!exists) {
+        return false;
+    }
+    if ((dir.stx_attributes_mask & STATX_ATTR_MOUNT_ROOT) != 0) {
+        return (dir.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+    }
+    return dir.stx_dev_major != parent.stx_dev_major || dir.stx_dev_minor != parent.stx_dev_minor;
 }

@@ -186,8 +186,10 @@ void os_memory_set_limit(uint64_t bytes);
 MUST_USE int os_file_clone(struct env_file *from, struct env_file *to);
 /* Gets the space available to unprivileged users on the file system that contains `path`. */
 MUST_USE int os_disk_free(const char *path, uint64_t *out_bytes);
-/* Returns true if `path` exists and is on another file system than the root directory. */
-bool os_is_on_mounted_file_system(const char *path);
+/* Returns true if a file system is mounted at exactly the directory `path`. */
+bool os_is_mount_point(const char *path);
+/* Returns the absolute form of `path`, without links, as far as it exists. The caller frees it. */
+char *os_path_resolve(const char *path);
 /* Writes the host name to `out`, or "" if it is unknown. */
 void os_hostname(char *out, size_t cap);
 /* Returns the working directory, or "." if it is unknown. The caller frees the result. */
@@ -199,9 +201,18 @@ const char *os_getenv(const char *name);
 int os_getenv_each(int (*fn)(void *arg, const char *name, const char *value), void *arg);
 /* Sets an environment variable. Call it before starting threads. */
 void os_setenv(const char *name, const char *value);
-/* In a process of root, makes the owner of `path` the effective user, with that user's groups and
- * HOME. NULL returns to root. Does nothing for other users. */
-MUST_USE int os_act_as_owner(const char *path);
+
+struct os_owner {
+    uint32_t uid, gid;
+    bool is_root_only; /* no other user can change or replace any part of the path */
+};
+/* Gets the owner of `path`, or of its nearest existing ancestor. Returns ERR_MISMATCH if the path
+ * has a symbolic link of a user other than root, and does not end at something of that user. The
+ * user could otherwise choose as whom root acts. */
+MUST_USE int os_path_owner(const char *path, struct os_owner *out);
+/* In a process of root, makes `owner` the effective user, with that user's groups and HOME. The
+ * user 0 returns to root. Does nothing for other users. */
+MUST_USE int os_act_as(struct os_owner owner);
 /* Removes an environment variable. */
 void os_unsetenv(const char *name);
 /* Sends `state`, such as "READY=1", to systemd's NOTIFY_SOCKET. Returns ERR_NOT_FOUND if that
@@ -269,6 +280,8 @@ bool os_tty_size(enum os_stream s, unsigned *out_columns, unsigned *out_lines);
 /* Writes all bytes, blocking if necessary. Once SIGPIPE is ignored (os_env_create), a closed pipe
  * returns ERR_CLOSED. */
 MUST_USE int os_write(enum os_stream s, struct slice bytes);
+/* Blocks until stdin has bytes, and appends up to 64 KiB. Appends nothing at its end. */
+MUST_USE int os_read_stdin_some(struct buf *out);
 /* Appends all of stdin to `out`. Returns ERR_TOO_LARGE above `max` bytes. */
 MUST_USE int os_read_stdin(struct buf *out, size_t max);
 /* Appends one line of stdin without its newline. Unbuffered, so it consumes nothing after the
@@ -311,6 +324,9 @@ struct os_exit {
  * that override the environment. The child reads /dev/null and inherits stdout and stderr. Call
  * os_child_wait, or os_child_try_wait on each SIGCHLD. */
 MUST_USE int os_spawn(char *const argv[], const char *const env_extra[], int *out_pid);
+/* Runs a program like os_spawn until it exits, and appends its stdout and stderr to `output`. Returns
+ * ERR_TOO_LARGE above `output_max` bytes. */
+MUST_USE int os_run(char *const argv[], size_t output_max, struct buf *output, struct os_exit *out);
 /* Replaces this process with a new run of its program. Returns only on failure. */
 void os_exec_self(char *const argv[]);
 /* Blocks until the child exits, and reaps it. */

@@ -65,23 +65,37 @@ static ssize_t read_retrying(int fd, void *dst, size_t len)
     return n;
 }
 
-int os_read_stdin(struct buf *out, size_t max)
+static int read_some(int fd, struct buf *out)
 {
-    size_t start = out->len;
-    for (;;) {
-        buf_reserve(out, STDIN_CHUNK_BYTES);
-        ssize_t n = read_retrying(OS_STDIN, out->data + out->len, STDIN_CHUNK_BYTES);
-        if (n < 0) {
-            return os_fail();
-        }
-        if (n == 0) {
-            return 0;
-        }
-        out->len += (size_t)n;
-        if (out->len - start > max) {
-            return ERR_TOO_LARGE;
+    buf_reserve(out, STDIN_CHUNK_BYTES);
+    ssize_t n = read_retrying(fd, out->data + out->len, STDIN_CHUNK_BYTES);
+    if (n < 0) {
+        return os_fail();
+    }
+    out->len += (size_t)n;
+    return 0;
+}
+
+static int read_all(int fd, struct buf *out, size_t max)
+{
+    for (size_t start = out->len; out->len - start <= max;) {
+        size_t before = out->len;
+        int err = read_some(fd, out);
+        if (err != 0 || out->len == before) {
+            return err;
         }
     }
+    return ERR_TOO_LARGE;
+}
+
+int os_read_stdin_some(struct buf *out)
+{
+    return read_some(OS_STDIN, out);
+}
+
+int os_read_stdin(struct buf *out, size_t max)
+{
+    return read_all(OS_STDIN, out, max);
 }
 
 int os_read_line(struct buf *out, size_t max)
@@ -178,7 +192,8 @@ void os_exec_self(char *const argv[])
     (void)os_fail();
 }
 
-int os_spawn(char *const argv[], const char *const env_extra[], int *out_pid)
+/* `output_fd` replaces stdout and stderr, unless it is negative. */
+static int spawn(char *const argv[], const char *const env_extra[], int output_fd, int *out_pid)
 {
     posix_spawnattr_t attr;
     posix_spawn_file_actions_t files;
@@ -195,6 +210,10 @@ int os_spawn(char *const argv[], const char *const env_extra[], int *out_pid)
     pid_t pid;
     posix_spawn_file_actions_init(&files);
     posix_spawn_file_actions_addopen(&files, OS_STDIN, "/dev/null", O_RDONLY, 0);
+    if (output_fd >= 0) {
+        posix_spawn_file_actions_adddup2(&files, output_fd, OS_STDOUT);
+        posix_spawn_file_actions_adddup2(&files, output_fd, OS_STDERR);
+    }
     int rc = posix_spawnp(&pid, argv[0], &files, &attr, argv, envp);
     mem_free(envp);
     posix_spawn_file_actions_destroy(&files);
@@ -204,6 +223,27 @@ int os_spawn(char *const argv[], const char *const env_extra[], int *out_pid)
     }
     *out_pid = (int)pid;
     return 0;
+}
+
+int os_spawn(char *const argv[], const char *const env_extra[], int *out_pid)
+{
+    return spawn(argv, env_extra, -1, out_pid);
+}
+
+int os_run(char *const argv[], size_t output_max, struct buf *output, struct os_exit *out)
+{
+    int ends[2], pid = 0;
+    if (pipe2(ends, O_CLOEXEC) != 0) {
+        return os_fail();
+    }
+    int err = spawn(argv, NULL, ends[1], &pid);
+    (void)close(ends[1]);
+    if (err == 0) {
+        err = read_all(ends[0], output, output_max);
+    }
+    (void)close(ends[0]);
+    int wait_err = pid > 0 ? os_child_wait(pid, out) : 0;
+    return err != 0 ? err : wait_err;
 }
 
 static void exit_of(int status, struct os_exit *out)

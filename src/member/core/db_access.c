@@ -75,6 +75,11 @@ size_t core_lease_count(struct core *c)
     return lessor_count(core_lessor(c));
 }
 
+size_t core_leased_key_count(struct core *c)
+{
+    return lessor_key_total(core_lessor(c));
+}
+
 void core_lease_times(struct core *c, struct lease_time *out)
 {
     lessor_times(core_lessor(c), out);

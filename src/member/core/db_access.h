@@ -53,6 +53,8 @@ struct auth_tokens *core_auth_tokens(struct core *c);
 
 /* Returns the number of leases. */
 size_t core_lease_count(struct core *c);
+/* Returns the number of keys that have a lease. */
+size_t core_leased_key_count(struct core *c);
 /* Copies the ID and expiry of every lease, unordered, to `out`, which must hold core_lease_count
  * elements. */
 void core_lease_times(struct core *c, struct lease_time *out);

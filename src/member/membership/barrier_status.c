@@ -58,6 +58,17 @@ void restore_barrier_status_encode(const struct restore_barrier_status *p, struc
                    at->index);
         buf_append_cstr(out, p->has_lost_files ? "lost-files 1\n" : "");
     }
+    if (restore_machine_is_reported(&p->machine)) {
+        const struct restore_machine *m = &p->machine;
+        line_add(out, "data-dir", m->data_dir);
+        line_add(out, "join", m->join_list);
+        buf_printf(
+            out,
+            "standby-of %d\nquota %" PRIu64 "\nfree %" PRIu64 "\noverhead %" PRIu64
+            "\nunusable %d\naccepts-writes %d\nmember %" PRIu64 "\nleased-keys %" PRIu64 "\n",
+            m->has_standby_source, m->quota_bytes, m->space.free_bytes, m->space.overhead_bytes,
+            p->is_unusable, p->accepts_writes, p->member_id, p->leased_keys);
+    }
 }
 
 static int field_decode(struct restore_barrier_status *p, struct slice key, struct slice value)
@@ -65,9 +76,16 @@ static int field_decode(struct restore_barrier_status *p, struct slice key, stru
     const struct {
         const char *key;
         struct slice *text;
-    } texts[] = {{"name", &p->name},     {"asked", &p->settings},   {"members", &p->plan.members},
-                 {"token", &p->token},   {"problem", &p->problem},  {"markers", &p->markers},
-                 {"voters", &p->voters}, {"learners", &p->learners}};
+    } texts[] = {{"name", &p->name},
+                 {"asked", &p->settings},
+                 {"members", &p->plan.members},
+                 {"token", &p->token},
+                 {"problem", &p->problem},
+                 {"markers", &p->markers},
+                 {"voters", &p->voters},
+                 {"learners", &p->learners},
+                 {"data-dir", &p->machine.data_dir},
+                 {"join", &p->machine.join_list}};
     uint64_t timeline = p->timeline;
     uint64_t revision = (uint64_t)p->plan.revision;
     uint64_t time = (uint64_t)p->plan.time_s;
@@ -89,10 +107,20 @@ static int field_decode(struct restore_barrier_status *p, struct slice key, stru
                    {"data-revision", &p->position.revision, 62},
                    {"unapplied", &p->position.unapplied, 53},
                    {"term", &p->position.term, 64},
-                   {"index", &p->position.index, 64}};
-    p->is_marked |= slice_equal_cstr(key, "marked") && slice_equal_cstr(value, "1");
-    p->has_lost_files |= slice_equal_cstr(key, "lost-files") && slice_equal_cstr(value, "1");
-    p->has_data |= slice_equal_cstr(key, "data") && slice_equal_cstr(value, "1");
+                   {"index", &p->position.index, 64},
+                   {"quota", &p->machine.quota_bytes, 64},
+                   {"free", &p->machine.space.free_bytes, 64},
+                   {"overhead", &p->machine.space.overhead_bytes, 62},
+                   {"member", &p->member_id, 64},
+                   {"leased-keys", &p->leased_keys, 64}};
+    if (slice_equal_cstr(value, "1")) {
+        p->is_marked |= slice_equal_cstr(key, "marked");
+        p->has_lost_files |= slice_equal_cstr(key, "lost-files");
+        p->has_data |= slice_equal_cstr(key, "data");
+        p->machine.has_standby_source |= slice_equal_cstr(key, "standby-of");
+        p->is_unusable |= slice_equal_cstr(key, "unusable");
+        p->accepts_writes |= slice_equal_cstr(key, "accepts-writes");
+    }
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
         if (slice_equal_cstr(key, texts[i].key)) {
             *texts[i].text = value;

@@ -36,6 +36,27 @@ struct restore_position {
     uint64_t term, index; /* of its last log entry; 0 while it runs */
 };
 
+/* The room for a restored member in a data directory. */
+struct restore_space {
+    uint64_t free_bytes;
+    uint64_t overhead_bytes; /* needed beside the database; 0: the free space is unknown */
+};
+
+/* The facts that decide whether a machine can take part in a restore. */
+struct restore_machine {
+    struct slice data_dir;  /* absolute, without links */
+    struct slice join_list; /* in the format of --initial-cluster; empty without --join */
+    bool has_standby_source;
+    uint64_t quota_bytes; /* of a new member there; UINT64_MAX: none */
+    struct restore_space space;
+};
+
+/* Returns false for a server of version 0.4.0. While its member runs, it also ignores a new marker. */
+static inline bool restore_machine_is_reported(const struct restore_machine *m)
+{
+    return m->data_dir.len > 0;
+}
+
 /* The body of /cairn/restore. The same text is the plan file, which survives a restart. */
 struct restore_barrier_status {
     struct slice name;
@@ -59,6 +80,11 @@ struct restore_barrier_status {
     bool has_lost_files; /* its data exists only until its process ends */
     struct restore_position position;
     struct slice voters, learners; /* from restore_barrier_members_append */
+    struct restore_machine machine;
+    /* Only if `machine` is reported. */
+    bool is_unusable;                /* its member cannot run on its data */
+    bool accepts_writes;             /* its member has a leader, and no CORRUPT alarm */
+    uint64_t member_id, leased_keys; /* of its running member */
 };
 
 /* Appends the members that have a name, each as NAME=URL, separated by commas. */

@@ -28,6 +28,17 @@ struct node_version_request {
     struct core_member_version version;
 };
 
+struct marker_watch {
+    struct env_timer timer;
+    struct env_job job;
+    bool is_busy;
+    uint64_t known_id; /* of the marker in force at the last poll; 0: none */
+    struct restore_space space;
+    /* The job owns these while it is busy. */
+    uint64_t found_id;
+    struct restore_space found_space;
+};
+
 struct node {
     struct node_config config;
     struct node_parts parts;
@@ -43,6 +54,7 @@ struct node {
     struct hash_check_runner *checker;
     struct page_repair page_repair;
     struct divergence_check divergence;
+    struct marker_watch marker_watch;
 
     /* Clients. */
     struct httpapi *httpapi;
@@ -60,6 +72,15 @@ struct node {
     uint64_t peers_changed_ms; /* the start, or when a peer last connected or disconnected */
     void (*on_peers_ended)(void *arg); /* from node_peers_stop */
 };
+
+/* Ends the node if all of its components have stopped. */
+void node_maybe_end(struct node *n);
+
+/* marker_watch.c */
+/* Starts polling the restore marker, if the member has --join. */
+void node_marker_watch_start(struct node *n);
+/* Stops polling. A job that still runs calls node_maybe_end. */
+void node_marker_watch_stop(struct node *n);
 
 /* listen.c */
 /* Binds the peer URLs on `net`, with the transport's handlers. An error is described in `error`. */

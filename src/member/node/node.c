@@ -117,15 +117,16 @@ void node_start(struct node *n)
     if (n->autopilot != NULL) {
         autopilot_start(n->autopilot);
     }
+    node_marker_watch_start(n);
     driver_start(n->parts.driver);
 }
 
 /* ---- shutdown: the member and its clients stop concurrently ---- */
 
-static void maybe_end(struct node *n)
+void node_maybe_end(struct node *n)
 {
     if (n->is_clients_ended && n->is_peers_ended && n->is_backup_ended && n->is_repair_ended &&
-        n->is_divergence_ended) {
+        n->is_divergence_ended && !n->marker_watch.is_busy) {
         advance(n, NODE_ENDED);
         n->config.events->on_ended(n->config.arg);
     }
@@ -136,7 +137,7 @@ static void on_peers_ended(void *arg)
     struct node *n = arg;
     ensure(n->stage == NODE_DISCONNECTING && !n->is_peers_ended);
     n->is_peers_ended = true;
-    maybe_end(n);
+    node_maybe_end(n);
 }
 
 static void on_backup_ended(void *arg)
@@ -144,7 +145,7 @@ static void on_backup_ended(void *arg)
     struct node *n = arg;
     ensure(n->is_backup_stopping && !n->is_backup_ended);
     n->is_backup_ended = true;
-    maybe_end(n);
+    node_maybe_end(n);
 }
 
 static void on_divergence_ended(void *arg)
@@ -152,7 +153,7 @@ static void on_divergence_ended(void *arg)
     struct node *n = arg;
     ensure(n->stage == NODE_DISCONNECTING && !n->is_divergence_ended);
     n->is_divergence_ended = true;
-    maybe_end(n);
+    node_maybe_end(n);
 }
 
 static void on_repair_ended(void *arg)
@@ -160,7 +161,7 @@ static void on_repair_ended(void *arg)
     struct node *n = arg;
     ensure(n->stage == NODE_DISCONNECTING && !n->is_repair_ended);
     n->is_repair_ended = true;
-    maybe_end(n);
+    node_maybe_end(n);
 }
 
 /* Uploads the last changes. */
@@ -215,7 +216,7 @@ static void on_clients_ended(void *arg)
     struct node *n = arg;
     ensure(n->stage >= NODE_DRAINING && !n->is_clients_ended);
     n->is_clients_ended = true;
-    maybe_end(n);
+    node_maybe_end(n);
 }
 
 /* Reads for those clients may still be in flight. */
@@ -242,6 +243,7 @@ void node_stop(struct node *n)
         return;
     }
     advance(n, NODE_DRAINING);
+    node_marker_watch_stop(n);
     if (n->autopilot != NULL) {
         autopilot_stop(n->autopilot);
     }

@@ -43,7 +43,7 @@
 #include "net/tls.h"
 #include "service/service.h"
 
-enum { NODE_URLS_MAX = 16 };
+enum { NODE_URLS_MAX = 16, NODE_MARKER_POLL_MS = 500 };
 
 struct node;
 struct autopilot_change;
@@ -78,6 +78,9 @@ struct node_events {
     void (*on_serving)(void *arg); /* clients are accepted now */
     /* the node has stopped; close it after this callback returns */
     void (*on_ended)(void *arg);
+    /* Only with --join: a restore marker holds this machine. Stop the node, and run the startup
+     * again. */
+    void (*on_marked)(void *arg);
     /* The remaining callbacks may be NULL. */
     void (*on_fatal)(void *arg, int err, const char *text); /* the node then stops */
     void (*on_removed)(void *arg); /* removed from the cluster; the node then stops */
@@ -126,6 +129,8 @@ struct node_config {
     bool
         has_join_list; /* --join; driver.initial_cluster is its list, and driver.is_existing_cluster is set */
     struct restore_markers markers; /* as the startup has read them */
+    bool has_standby_source;        /* --standby-of */
+    const char *real_data_dir;      /* driver.data_dir, absolute and without links; may be NULL */
     bool has_json_gateway;
     bool has_pprof;
     enum httpapi_console_mode console;
@@ -168,6 +173,10 @@ struct node_parts {
     struct grpc_server *grpc;
     struct net_server *net; /* the client server */
 };
+
+/* Returns what a machine with this configuration reports to `cairnctl restore`. Borrows from `c`. */
+struct restore_machine node_restore_machine(const struct node_config *c,
+                                            struct restore_space space);
 
 /* Binds and releases every listen address, to detect conflicts before the data directory is
  * touched. Returns 0 or the listen error. */

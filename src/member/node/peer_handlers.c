@@ -3,6 +3,8 @@
  * The HTTP endpoints of the peer port. Each handler passes its request to the service, the backup
  * or an integrity check, and converts the result into a response.
  */
+#include "apply/apply.h"
+#include "core/db_access.h"
 #include "membership/barrier_status.h"
 #include "node/internal.h"
 
@@ -189,11 +191,12 @@ static void handle_join(void *arg, struct slice body, struct peer_request *r)
     }
 }
 
-/* The list of --join is left out, because the settings may have changed since the start. */
 static void handle_restore_status(void *arg, struct buf *out)
 {
     const struct node *n = arg;
-    const struct core *core = driver_core(n->parts.driver);
+    struct core *core = driver_core(n->parts.driver);
+    struct core_status now;
+    core_status(core, &now);
     struct buf markers = BUF_INIT, voters = BUF_INIT, learners = BUF_INIT;
     restore_markers_encode(&n->config.markers, &markers);
     restore_barrier_members_append(core_members(core), &voters, &learners);
@@ -204,7 +207,12 @@ static void handle_restore_status(void *arg, struct buf *out)
         .has_lost_files = driver_lost_files(n->parts.driver) != NULL,
         .position = {.cluster_id = core_cluster_id(core), .revision = (uint64_t)core_rev(core)},
         .voters = buf_slice(&voters),
-        .learners = buf_slice(&learners)};
+        .learners = buf_slice(&learners),
+        .machine = node_restore_machine(&n->config, n->marker_watch.space),
+        .accepts_writes =
+            now.leader != 0 && !apply_has_alarm(core_apply(core), SCHEMA_ALARM_CORRUPT),
+        .member_id = core_member_id(core),
+        .leased_keys = core_leased_key_count(core)};
     restore_barrier_status_encode(&status, out);
     buf_deinit(&markers);
     buf_deinit(&voters);

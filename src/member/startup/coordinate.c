@@ -3,8 +3,8 @@
  * The coordinator of `cairnctl restore`. Each iteration collects the facts, asks coordinator_decide
  * and performs one step, until the commit. The machine's server then installs the staged member.
  *
- * Invariant: the marker is the only state that outlives the command before the commit. A repeated
- * command keeps the ID, and verifies its source and asks again.
+ * Invariant: the marker and the confirmed point are the only state that outlives the command before
+ * the commit. A repeated command keeps the ID, and verifies its source and asks again.
  */
 #include <inttypes.h>
 
@@ -140,7 +140,9 @@ static void facts_update(struct manual_restore *m)
         machine_assess(m, &st->peers[i]);
     }
     f->excludes_quorum &= !m->is_quorum_confirmed;
-    f->is_marker_current = memcmp(&saved, &m->marker, sizeof(saved)) == 0;
+    const struct restore_point point = manual_source_point(m);
+    f->is_marker_current = memcmp(&saved, &m->marker, sizeof(saved)) == 0 &&
+                           memcmp(&point, &m->confirmed, sizeof(point)) == 0;
     uint64_t chosen =
         f->is_staged ? m->marker.start_revision : (uint64_t)st->options.start_revision;
     f->is_revision_too_low = chosen != 0 && chosen < start_revision_min(m);
@@ -174,14 +176,28 @@ static int repository_read(struct manual_restore *m)
 {
     struct startup *st = m->st;
     (void)startup_repository_refresh(st, true);
+    if (st->facts.repo == STARTUP_REPO_EMPTY && m->backup_end.revision != 0) {
+        buf_printf(st->error, "%s has become empty. Check its mount", st->fetch.store->url);
+        return ERR_IO;
+    }
     if (st->facts.repo != STARTUP_REPO_UNREACHABLE) {
         return 0;
     }
-    if (m->options->source == RESTORE_FROM_BACKUP) {
+    if (manual_is_own_backup(m->options)) {
         buf_printf(st->error, "cannot read the backup repository: %s", buf_cstr(&st->repo_detail));
         return ERR_IO;
     }
     return repository_failure(m, "read", buf_cstr(&st->repo_detail));
+}
+
+/* Repeats `operation` while the repository is unavailable, if the machine is fenced. */
+static int repository_retry(struct manual_restore *m, int (*operation)(struct manual_restore *m))
+{
+    int err;
+    do {
+        err = operation(m);
+    } while (err == ERR_IO && manual_should_retry(m));
+    return err;
 }
 
 /* Reserves the start revision. Until there is a staged member, it only checks that it could. */
@@ -238,10 +254,28 @@ static int cluster_derive(const struct manual_restore *m, struct restore_new_clu
 static int verify(struct manual_restore *m)
 {
     m->facts.is_verified = true;
-    int err = repository_read(m);
-    err = err != 0 ? err : manual_source_verify(m);
+    int err = repository_retry(m, repository_read);
+    if (err != 0) {
+        return err;
+    }
+    err = manual_source_verify(m);
     manual_last_copy_check(m); /* also after an error: --from-disk fails on such a member */
-    return err != 0 ? err : repository_write(m);
+    if (err != 0) {
+        return err;
+    }
+    err = manual_machines_check(m);
+    if (err != 0) {
+        return err;
+    }
+    err = manual_disk_quorum_check(m);
+    if (err != 0) {
+        return err;
+    }
+    err = manual_running_wal_check(m);
+    if (err != 0) {
+        return err;
+    }
+    return repository_retry(m, repository_write);
 }
 
 static void silence_describe(const struct startup *st, const struct startup_peer *p,
@@ -254,8 +288,8 @@ static void silence_describe(const struct startup *st, const struct startup_peer
     buf_printf(out, "\n  %s (%s): %.*s. ", p->name, p->urls.items[0], (int)p->failure.len,
                (const char *)p->failure.data);
     if (p == st->peers) {
-        buf_append_cstr(out, "See `systemctl status cairn` here.");
-    } else {
+        buf_append_cstr(out, "See the server's log here.");
+    } else if (!restore_machine_is_reported(&p->machine)) {
         buf_printf(out, "If it is lost, run this command with --without=%s.",
                    namesakes > 1 ? p->urls.items[0] : p->name);
     }
@@ -296,6 +330,21 @@ static void mistakes_print(const struct manual_restore *m)
     }
 }
 
+static void leases_print(const struct manual_restore *m)
+{
+    if (m->options->drops_leases) {
+        manual_print(m, "All leases and their %" PRIu64 " keys will be omitted.", m->keys.leased);
+    } else if (m->keys.leased > 0) {
+        manual_print(
+            m,
+            "Warning: %" PRIu64
+            " keys have leases. Their old holders get their locks and leader keys back, so "
+            "a stale node, for example of Patroni, can become the primary. To omit these "
+            "keys, add --drop-leases.",
+            m->keys.leased);
+    }
+}
+
 static void consequences_print(const struct manual_restore *m)
 {
     const struct startup *st = m->st;
@@ -309,7 +358,7 @@ static void consequences_print(const struct manual_restore *m)
     } else if (newest == 0) {
         manual_print(m, "No machine or backup reports the cluster's revision. If it was restored "
                         "before, choose a --start-revision above it.");
-    } else if (newest > m->point.revision &&
+    } else if (newest > m->point.revision && m->options->other_store == NULL &&
                backup_bump_revision(newest) == backup_bump_revision(m->point.revision)) {
         manual_print(
             m, "The cluster is at revision %" PRId64 ", so %" PRId64 " revisions will be undone.",
@@ -348,17 +397,48 @@ static int ask(struct manual_restore *m, enum restore_question question)
     return m->options->confirm(m->st->options.arg, question, m->st->error);
 }
 
+/* The server obeys the marker at once, and much may have happened during the question. */
+static int fence_check(struct manual_restore *m)
+{
+    if (manual_is_undecided(m)) {
+        return 0;
+    }
+    int err = manual_disk_quorum_check(m);
+    if (err != 0) {
+        return err;
+    }
+    return manual_discard_confirm(m);
+}
+
+static int mark(struct manual_restore *m)
+{
+    int err = fence_check(m);
+    if (err != 0) {
+        return err;
+    }
+    m->confirmed = manual_source_point(m);
+    err = restore_point_save(&m->st->staging, &m->confirmed, m->st->error);
+    if (err != 0) {
+        return err;
+    }
+    return manual_marker_save(m);
+}
+
 static int markers_await(struct manual_restore *m)
 {
     struct startup *st = m->st;
     struct buf names = BUF_INIT, silent = BUF_INIT;
     bool is_self_marked = manual_is_marked(m, st->peers), has_silent = false;
-    int err = st->peers[0].state == BARRIER_PEER_MARKED ? 0 : manual_restart(m);
+    int err = manual_server_start(m);
     /* Every restart is a short silence, and an empty machine marks itself. */
     bool is_overdue =
         m->silent_since_ms != 0 && env_mono_ms(st->env) - m->silent_since_ms >= SILENCE_MS;
     for (size_t i = 0; i < (is_self_marked ? st->peer_count : 1); i++) {
         const struct startup_peer *p = &st->peers[i];
+        if (manual_is_marked(m, p) &&
+            p->machine.space.free_bytes < p->machine.space.overhead_bytes) {
+            buf_printf(&st->reason, "The disk of %s is nearly full; free space there. ", p->name);
+        }
         if (is_excluded(m, p) || manual_is_marked(m, p)) {
             continue;
         }
@@ -377,7 +457,7 @@ static int markers_await(struct manual_restore *m)
         buf_printf(&st->reason, "Waiting for %s. Run on each: cairnctl rejoin %" PRIx64 "%s",
                    buf_cstr(&names), m->marker.cluster_id, buf_cstr(&silent));
     } else if (!is_self_marked && is_overdue) {
-        buf_printf(&st->reason, "Waiting until this machine's member has restarted.%s",
+        buf_printf(&st->reason, "Waiting until this machine's server reports the restore.%s",
                    buf_cstr(&silent));
     }
     buf_deinit(&names);
@@ -389,7 +469,8 @@ static int resolve(struct manual_restore *m)
 {
     m->facts.is_resolved = true;
     /* The cluster is down now, so a repository that has failed before gets no second timeout. */
-    int err = m->st->facts.repo == STARTUP_REPO_UNREACHABLE ? 0 : repository_read(m);
+    int err =
+        m->st->facts.repo == STARTUP_REPO_UNREACHABLE ? 0 : repository_retry(m, repository_read);
     return err != 0 ? err : manual_source_resolve(m);
 }
 
@@ -403,7 +484,7 @@ static int member_build(struct manual_restore *m)
                                                  st->member->pin, st->member->name);
     struct backup_restored_cluster restored;
     int err = backup_restored_init(&spec, (int64_t)m->marker.start_revision, &restored, st->error);
-    if (err == 0 && m->options->source != RESTORE_FROM_BACKUP) {
+    if (err == 0 && !manual_is_own_backup(m->options)) {
         const struct backup_timeline_info end = manual_backup_end(m);
         restored.origin = (struct backup_origin){
             .parent = end.timeline, .parent_id = end.id, .start_revision = restored.start_revision};
@@ -428,12 +509,26 @@ static int stage(struct manual_restore *m)
     m->marker.start_revision =
         u64_max(start_revision_min(m), (uint64_t)m->st->options.start_revision);
     m->facts.is_staged = true;
+    int err;
+    do {
+        err = manual_space_check(m, 0);
+    } while (err != 0 && manual_should_retry(m));
+    if (err != 0) {
+        return err;
+    }
+    err = m->options->drops_leases ? manual_leases_drop(m) : 0;
+    if (err != 0) {
+        return err;
+    }
     return member_build(m);
 }
 
 static int commit(struct manual_restore *m)
 {
     int err = repository_write(m);
+    if (err == ERR_IO && manual_should_retry(m)) {
+        return 0; /* the machines are polled again before the next attempt */
+    }
     if (err != 0) {
         return err;
     }
@@ -459,6 +554,7 @@ static int perform(struct manual_restore *m, enum coordinator_step step)
     case COORDINATOR_VERIFY: return verify(m);
     case COORDINATOR_ASK_START:
         mistakes_print(m);
+        leases_print(m);
         consequences_print(m);
         m->facts.is_confirmed = true;
         return m->options->is_dry_run ? 0 : ask(m, RESTORE_ASK_START);
@@ -467,7 +563,7 @@ static int perform(struct manual_restore *m, enum coordinator_step step)
                         "start before `cairnctl rejoin`, there will be two clusters.");
         m->is_quorum_confirmed = true;
         return ask(m, RESTORE_ASK_QUORUM);
-    case COORDINATOR_MARK: return manual_marker_save(m);
+    case COORDINATOR_MARK: return mark(m);
     case COORDINATOR_WAIT: return markers_await(m);
     case COORDINATOR_RESOLVE: return resolve(m);
     case COORDINATOR_ASK_OLDER:
@@ -489,6 +585,7 @@ static int attempt_begin(struct manual_restore *m)
     struct startup *st = m->st;
     struct restore_new_cluster cluster;
     m->marker = manual_is_undecided(m) ? st->marker : restore_marker_make(0, st->member->name);
+    m->confirmed = manual_is_undecided(m) ? m->confirmed : (struct restore_point){0};
     m->marker.seed = m->marker.seed != 0 ? m->marker.seed : startup_random(st) | 1;
     int err = cluster_derive(m, &cluster);
     if (err == 0 && m->marker.cluster_id != 0 && m->marker.cluster_id != cluster.cluster_id) {
@@ -516,8 +613,9 @@ static int attempt_run(struct manual_restore *m)
         /* A wait, and so a poll, always lies between these steps and the commit. */
         m->facts.is_observed =
             step == COORDINATOR_OBSERVE || step == COORDINATOR_MARK || step == COORDINATOR_RESOLVE;
-        m->wait_end_ms =
-            step == COORDINATOR_OBSERVE || step == COORDINATOR_WAIT ? m->wait_end_ms : 0;
+        if (step != COORDINATOR_OBSERVE && step != COORDINATOR_WAIT && step != COORDINATOR_COMMIT) {
+            m->wait_end_ms = 0;
+        }
     }
     if (m->marker.phase == RESTORE_COMMITTED) {
         return err;
@@ -536,27 +634,65 @@ static int attempt_run(struct manual_restore *m)
     return err;
 }
 
-/* Resumes a committed restore if the same command has started it, and otherwise begins a new one. */
+static bool is_same_request(const struct manual_restore *m, uint64_t request_hash)
+{
+    return request_hash == m->options->request_hash &&
+           m->confirmed.drops_leases == m->options->drops_leases;
+}
+
+/* Returns 0 to resume, or ERR_REJECTED for a new restore. Equal arguments do not prove that the
+ * administrator means the same data: the marker stays until the last machine has joined. */
+static int resume_confirm(struct manual_restore *m)
+{
+    struct startup *st = m->st;
+    if (m->marker.phase != RESTORE_COMMITTED || !is_same_request(m, m->marker.request_hash) ||
+        m->options->is_dry_run || st->facts.marker == STARTUP_MARKED ||
+        manual_is_quorum_lost(m, st->peers)) {
+        return ERR_REJECTED;
+    }
+    struct buf point = BUF_INIT;
+    manual_point_describe(&m->confirmed, &point);
+    manual_print(m,
+                 "An earlier command with these arguments has committed the restore %" PRIx64
+                 " of %s. Resuming it only waits for its machines, and restores nothing again.",
+                 m->marker.cluster_id, buf_cstr(&point));
+    buf_deinit(&point);
+    return ask(m, RESTORE_ASK_RESUME);
+}
+
+/* Resumes a committed restore, or takes another one to its commit. */
 static int commit_reach(struct manual_restore *m)
 {
     struct startup *st = m->st;
     m->marker = restore_markers_current(&st->markers);
-    bool is_repeated = m->marker.phase == RESTORE_COMMITTED &&
-                       m->marker.request_hash == m->options->request_hash &&
-                       !m->options->is_dry_run;
-    if (!is_repeated && st->facts.marker == STARTUP_MARKED_COMMITTED) {
+    int err = restore_point_load(&st->staging, m->marker.cluster_id, &m->confirmed, st->error);
+    if (err != 0) {
+        return err;
+    }
+    err = resume_confirm(m);
+    if (err == 0) {
+        manual_print(m, "Resuming the restore %" PRIx64 ".", m->marker.cluster_id);
+        return is_silent(st->peers) ? manual_server_start(m) : 0;
+    }
+    if (err != ERR_REJECTED) {
+        return err;
+    }
+    buf_clear(st->error);
+    bool continues = manual_is_undecided(m) && is_same_request(m, m->confirmed.request_hash);
+    if (m->options->only_resumes && !continues) {
+        buf_append_cstr(st->error,
+                        "no restore with these arguments is in progress here. It may "
+                        "have finished; `cairnctl doctor` shows the cluster. Nothing was changed");
+        return ERR_NOT_FOUND;
+    }
+    if (st->facts.marker == STARTUP_MARKED_COMMITTED) {
         buf_printf(st->error,
                    "the restore %" PRIx64
                    " is committed, but has not started. Start this machine's member first",
                    m->marker.cluster_id);
         return ERR_EXISTS;
     }
-    if (!is_repeated || st->facts.marker == STARTUP_MARKED || manual_is_quorum_lost(m, st->peers)) {
-        return attempt_run(m);
-    }
-    manual_print(m, "Resuming the restore %" PRIx64 ", which is already committed.",
-                 m->marker.cluster_id);
-    return is_silent(st->peers) ? manual_restart(m) : 0;
+    return attempt_run(m);
 }
 
 static void finish(struct manual_restore *m)

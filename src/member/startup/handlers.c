@@ -63,9 +63,12 @@ static void on_restore(void *arg, struct net_http_req *req)
     }
     restore_markers_encode(&st->markers, &markers);
     status.markers = buf_slice(&markers);
-    if (st->facts.marker != STARTUP_UNMARKED) {
-        status.is_marked = true;
-        status.has_data = startup_has_data(st->facts.state);
+    status.machine = node_restore_machine(st->options.config, restore_staging_space(&st->staging));
+    status.is_marked = st->facts.marker != STARTUP_UNMARKED;
+    status.is_unusable = st->is_unusable;
+    bool is_empty = !status.is_marked && !status.is_unusable;
+    if (!is_empty) {
+        status.has_data = st->is_unusable || startup_has_data(st->facts.state);
         status.position = st->position;
         status.voters = buf_slice(&st->voters);
         status.learners = buf_slice(&st->learners);
@@ -74,7 +77,7 @@ static void on_restore(void *arg, struct net_http_req *req)
     status.objects_done = st->objects_done;
     status.objects_total = st->objects_total;
     restore_barrier_status_encode(&status, &out);
-    respond(req, status.is_marked ? BARRIER_STATUS_NOT_EMPTY : 200, "text/plain; charset=utf-8",
+    respond(req, is_empty ? 200 : BARRIER_STATUS_NOT_EMPTY, "text/plain; charset=utf-8",
             buf_slice(&out));
     buf_deinit(&markers);
     buf_deinit(&out);
@@ -96,26 +99,41 @@ static void on_live(void *arg, struct net_http_req *req)
     respond(req, 200, "text/plain; charset=utf-8", SLICE_LIT("ok\n"));
 }
 
+/* `doctor` tells the states apart by this name. */
+static const char *failed_check(const struct startup *st)
+{
+    if (st->is_unusable) {
+        return "data";
+    }
+    return st->is_restoring || st->facts.marker != STARTUP_UNMARKED ? "restore" : "join";
+}
+
 static void on_ready(void *arg, struct net_http_req *req)
 {
     struct startup *st = arg;
     struct buf out = BUF_INIT;
-    buf_printf(&out, "[-]%s failed: %s\n", st->is_restoring ? "restore" : "join",
-               buf_cstr(&st->status));
+    buf_printf(&out, "[-]%s failed: %s\n", failed_check(st), buf_cstr(&st->status));
     respond(req, 503, "text/plain; charset=utf-8", buf_slice(&out));
     buf_deinit(&out);
 }
 
 /* `cairnctl install` waits while the reason is JOINING, which a learner reports too. */
+static const char *health_reason(const struct startup *st)
+{
+    if (st->is_unusable) {
+        return "DATA UNUSABLE";
+    }
+    if (st->is_restoring) {
+        return "RESTORING";
+    }
+    bool is_alone = st->has_polled && st->facts.peers < STARTUP_PEERS_RUNNING;
+    return is_alone ? "NO CLUSTER" : conditions[CONDITION_JOINING].reason;
+}
+
 static void on_health(void *arg, struct net_http_req *req)
 {
-    const struct startup *st = arg;
-    bool is_alone = st->has_polled && st->facts.peers < STARTUP_PEERS_RUNNING;
     struct buf out = BUF_INIT;
-    buf_printf(&out, "{\"health\":\"false\",\"reason\":\"%s\"}",
-               st->is_restoring ? "RESTORING"
-               : is_alone       ? "NO CLUSTER"
-                                : conditions[CONDITION_JOINING].reason);
+    buf_printf(&out, "{\"health\":\"false\",\"reason\":\"%s\"}", health_reason(arg));
     respond(req, 503, "application/json", buf_slice(&out));
     buf_deinit(&out);
 }

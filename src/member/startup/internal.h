@@ -12,6 +12,7 @@
 #include "net/http_request.h"
 #include "net/server.h"
 #include "peer/access.h"
+#include "wal/wal.h"
 
 enum {
     STARTUP_HEALTH_HANDLERS = 3,
@@ -50,6 +51,8 @@ struct startup_peer {
     struct buf body; /* its /cairn/restore response; `status` borrows from it */
     struct restore_barrier_status status;
     struct restore_markers markers; /* from `status` */
+    struct slice reported_name;     /* this and the next: also if `status` was discarded */
+    struct restore_machine machine;
     struct startup_live_peer live;
     uint64_t unlinked_revision; /* of a running member that has lost its files; otherwise 0 */
     struct buf failure;         /* why it is unreachable or forbidden */
@@ -65,6 +68,7 @@ struct startup {
     struct startup_result *result;
     bool is_prepared; /* startup_prepare has run */
     bool is_open;     /* open_member has succeeded */
+    bool is_unusable; /* in startup_repair_await */
     bool must_repeat; /* a marker no longer holds the machine, so the startup begins again */
     uint64_t flags_cluster_id; /* the IDs that a bootstrap would use; 0: the flags are invalid */
     uint64_t flags_member_id;
@@ -191,6 +195,8 @@ struct startup *startup_create(const struct startup_options *options, struct sta
 void startup_destroy(struct startup *st);
 /* Publishes st->status. Returns false if the last report is too recent. */
 bool startup_status_report(struct startup *st, const char *prefix);
+/* Pauses until the next poll. Returns ERR_CLOSED if the start is canceled. */
+MUST_USE int startup_poll_pause(struct startup *st);
 
 /* observe.c */
 /* Parses the restore settings, opens the repositories and loads the staged plan, once the machine
@@ -206,8 +212,10 @@ void startup_repositories_close(struct startup *st);
 /* marked.c */
 /* Returns the member's directories, with the staging directory of `cairnctl restore`. */
 struct restore_staging startup_manual_staging(const struct startup *st);
-/* Returns the cluster ID in the WAL, or 0. */
-uint64_t startup_stored_cluster_id(const struct restore_staging *dirs);
+/* Returns the member and cluster ID in the WAL, or zeros. */
+struct wal_metadata startup_stored_ids(const struct restore_staging *dirs);
+/* Sets st->position, st->voters and st->learners from what is readable on the disk. */
+void startup_position_read(struct startup *st);
 /* Reads st->markers, and sets st->marker and the facts about it. For a marked machine, it also
  * inspects the disk. */
 MUST_USE int startup_marker_inspect(struct startup *st);

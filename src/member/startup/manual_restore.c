@@ -6,17 +6,14 @@
 #include <stdarg.h>
 
 #include "backup/recovery/restored_cluster.h"
-#include "base/gocompat.h"
-#include "base/limits.h"
 #include "membership/initial_cluster.h"
 #include "startup/manual_restore_internal.h"
 
 enum {
-    POLL_MS = 200,
+    RETRY_MS = 2000,
     QUIET_POLLS = 15,   /* before a slow restart is reported */
     RESTART_POLLS = 75, /* before an unreachable machine is reported; a restart takes fewer */
     LOCK_TRIES = 10,    /* the server holds the lock only briefly */
-    WAL_SEGMENTS = 3,   /* two of the new member, and the next one of the old */
     REPOSITORY_TIMEOUT_MS = 15000,
 };
 
@@ -108,7 +105,7 @@ static int lock_take(struct manual_restore *m)
                     n < LOCK_TRIES;
          n++) {
         buf_clear(st->error);
-        startup_pause(st, POLL_MS);
+        startup_pause(st, MANUAL_POLL_MS);
     }
     return err;
 }
@@ -127,9 +124,13 @@ int manual_open(struct manual_restore *m, const struct manual_restore_options *o
         strv_split(&m->without, member.without, ',');
     }
     machine_add(&st->machines, st->member->name, member.peer_urls->items[0]);
-    int err = machines_add(st, slice_cstr(st->member->initial_cluster));
+    int err = manual_own_server_check(m);
+    if (err != 0) {
+        return err;
+    }
+    err = machines_add(st, slice_cstr(st->member->initial_cluster));
     err = err != 0 ? err : startup_prepare(st, false);
-    st->fetch.key = o->key;
+    st->fetch.key = o->other_store == NULL ? o->key : NULL;
     st->fetch.key_setting = "--backup-key";
     st->fetch.setting_names = &names;
     err = err != 0 ? err : lock_take(m);
@@ -171,9 +172,8 @@ void manual_last_copy_warn(const struct manual_restore *m, uint64_t revision)
                  revision);
 }
 
-/* Asks before a restart of a member that has lost its files, unless the command has already checked
- * that revision. The files may have been lost since it began, and `rejoin` knows no source. */
-static int restart_confirm(struct manual_restore *m)
+/* The files may have been lost since the command began, and `rejoin` knows no source. */
+int manual_discard_confirm(struct manual_restore *m)
 {
     uint64_t revision = m->st->peers[0].unlinked_revision;
     if (revision <= m->checked_unlinked_revision) {
@@ -184,44 +184,21 @@ static int restart_confirm(struct manual_restore *m)
     return m->options->confirm(m->st->options.arg, RESTORE_ASK_DISCARD, m->st->error);
 }
 
-int manual_restart(struct manual_restore *m)
+int manual_server_start(struct manual_restore *m)
 {
-    if (m->has_restarted) {
+    const struct startup_peer *self = &m->st->peers[0];
+    bool has_member = self->state == BARRIER_PEER_RUNNING || self->unlinked_revision != 0;
+    if (m->has_started_server) {
         return 0;
     }
-    m->has_restarted = true;
-    int err = restart_confirm(m);
-    return err != 0 ? err : m->options->restart(m->st->options.arg, m->st->error);
-}
-
-static int space_require(const struct startup *st, const char *dir, uint64_t bytes)
-{
-    uint64_t free_bytes;
-    bytes += (uint64_t)WAL_SEGMENTS * LIMIT_WAL_SEGMENT_BYTES;
-    if (st->options.disk_free == NULL || st->options.disk_free(dir, &free_bytes) != 0 ||
-        free_bytes >= bytes) {
+    m->has_started_server = true;
+    if (has_member && !restore_machine_is_reported(&self->machine)) {
+        manual_print(m, "This machine's server is older than 0.5.0. Restart it now with the "
+                        "same settings. With systemd, run in another shell: systemctl restart "
+                        "--no-block cairn");
         return 0;
     }
-    buf_printf(st->error, "not enough disk space in %s: the restore needs ", dir);
-    gocompat_size(st->error, bytes);
-    buf_append_cstr(st->error, " beside the old data, but only ");
-    gocompat_size(st->error, free_bytes);
-    buf_append_cstr(st->error, " are free. Free space, or enlarge the disk");
-    return ERR_NO_SPACE;
-}
-
-/* The old WAL moves from --wal-dir to the data directory, which makes room for the new one. */
-int manual_space_check(const struct manual_restore *m, uint64_t bytes)
-{
-    const struct restore_staging *dirs = &m->st->staging;
-    struct strv segments = {0};
-    if (dirs->wal_dir[0] != '\0') {
-        (void)!env_list_names(dirs->disk, dirs->wal_dir, &segments);
-    }
-    int err =
-        space_require(m->st, dirs->data_dir, bytes + segments.count * LIMIT_WAL_SEGMENT_BYTES);
-    strv_deinit(&segments);
-    return err;
+    return self->body.len > 0 ? 0 : m->options->start(m->st->options.arg, m->st->error);
 }
 
 /* ---- waiting ---- */
@@ -239,12 +216,31 @@ int manual_wait(struct manual_restore *m)
     buf_clear(&st->reason);
     if (now_ms >= m->wait_end_ms ||
         (st->options.is_canceled != NULL && st->options.is_canceled(st->options.arg))) {
-        buf_append_cstr(st->error, "stopped waiting. `systemctl status cairn` shows the state of "
+        buf_append_cstr(st->error, "stopped waiting. `cairnctl doctor` shows the state of "
                                    "each machine. Run this command again to wait longer");
         return ERR_TIMED_OUT;
     }
-    startup_pause(st, POLL_MS);
+    startup_pause(st, MANUAL_POLL_MS);
     return 0;
+}
+
+bool manual_should_retry(struct manual_restore *m)
+{
+    struct startup *st = m->st;
+    if (!manual_is_undecided(m) || m->options->is_dry_run) {
+        return false;
+    }
+    buf_printf(&st->reason,
+               "Retrying: %s. To return to the old cluster instead, press Ctrl-C and run `cairnctl "
+               "restore --cancel`.",
+               buf_cstr(st->error));
+    buf_append_cstr(st->error, "; ");
+    if (manual_wait(m) != 0) {
+        return false;
+    }
+    buf_clear(st->error);
+    startup_pause(st, RETRY_MS);
+    return true;
 }
 
 /* Returns true if `reporter` runs in the marker's cluster, and counts `name` as a voter. */
@@ -329,7 +325,7 @@ static void votes_count(struct manual_restore *m, size_t count, bool shows_failu
     if (missing.count > 0) {
         buf_append_cstr(&st->reason, "Waiting for the vote of ");
         strv_join(&st->reason, &missing, ", ");
-        buf_printf(&st->reason, ". `systemctl status cairn` there shows the progress.%s",
+        buf_printf(&st->reason, ". The server's log there shows the progress.%s",
                    buf_cstr(&failures));
     }
     buf_deinit(&failures);
@@ -389,9 +385,7 @@ static int server_await(struct manual_restore *m, bool is_marked)
             break;
         }
         buf_append_cstr(&st->reason,
-                        n < QUIET_POLLS
-                            ? ""
-                            : "Waiting for this machine's member; see `systemctl status cairn`.");
+                        n < QUIET_POLLS ? "" : "Waiting for this machine's server; see its log.");
         err = manual_wait(m);
     }
     return err;
@@ -460,7 +454,7 @@ int manual_restore_cancel(const struct manual_restore_options *o, struct buf *er
                      "Canceled the restore %" PRIx64
                      ". Each machine returns to its previous state when it reaches this one.",
                      m.marker.cluster_id);
-        err = m.st->peers[0].state == BARRIER_PEER_UNREACHABLE ? manual_restart(&m) : 0;
+        err = m.st->peers[0].state == BARRIER_PEER_UNREACHABLE ? manual_server_start(&m) : 0;
     }
     err = err != 0 ? err : server_await(&m, false);
     manual_close(&m);
@@ -510,7 +504,7 @@ static int rejoin_mark(struct manual_restore *m, const struct startup_peer *peer
     struct startup *st = m->st;
     const struct restore_marker *held = &st->marker, offered = startup_marker_of_coordinator(peer);
     uint64_t id = m->marker.cluster_id;
-    bool is_member = startup_stored_cluster_id(&st->staging) == id;
+    bool is_member = startup_stored_ids(&st->staging).cluster_id == id;
     if (held->cluster_id == id || (held->cluster_id == 0 && is_member)) {
         return 0;
     }
@@ -540,6 +534,19 @@ static int rejoin_mark(struct manual_restore *m, const struct startup_peer *peer
     return err;
 }
 
+static int rejoin_check(struct manual_restore *m, const struct startup_peer *peer)
+{
+    int err = quorum_check(m, peer);
+    if (err != 0) {
+        return err;
+    }
+    err = manual_own_settings_check(m);
+    if (err != 0) {
+        return err;
+    }
+    return manual_discard_confirm(m);
+}
+
 static int rejoin(struct manual_restore *m, uint64_t cluster_id)
 {
     struct startup *st = m->st;
@@ -551,12 +558,13 @@ static int rejoin(struct manual_restore *m, uint64_t cluster_id)
         return err != 0 ? err : rejoin_unknown(st, cluster_id);
     }
     m->marker = restore_marker_make(cluster_id, peer->name);
-    err = quorum_check(m, peer);
-    err = err != 0 ? err : restart_confirm(m); /* before the marker, so that a no changes nothing */
-    err = err != 0 ? err : rejoin_mark(m, peer);
-    if (err == 0 && self->state != BARRIER_PEER_MARKED &&
-        self->status.position.cluster_id != cluster_id) {
-        err = manual_restart(m);
+    err = rejoin_check(m, peer);
+    if (err != 0) {
+        return err;
+    }
+    err = rejoin_mark(m, peer);
+    if (err == 0 && self->status.position.cluster_id != cluster_id) {
+        err = manual_server_start(m);
     }
     if (err != 0 || peer->live.url != NULL) {
         return err != 0 ? err : manual_votes_await(m, 1);

@@ -22,6 +22,7 @@ enum restore_question {
     RESTORE_ASK_QUORUM,  /* the excluded machines could run the old cluster */
     RESTORE_ASK_OLDER,   /* the source is not the newest data */
     RESTORE_ASK_DISCARD, /* this machine's member has its data only in open files */
+    RESTORE_ASK_RESUME,  /* the same arguments have already committed a restore */
     RESTORE_QUESTIONS,
 };
 
@@ -31,20 +32,26 @@ struct manual_restore_options {
      * strings and the functions that open a member are ignored. */
     struct startup_options member;
     uint64_t wait_ms; /* limit of each wait for other machines */
-    /* Restarts this machine's server, or starts it. Need not wait for it. */
-    int (*restart)(void *arg, struct buf *error);
-    /* Asks whether to continue, after the facts were printed. Returns 0 for yes. */
+    /* Starts this machine's server, unless it runs. Need not wait for it. */
+    int (*start)(void *arg, struct buf *error);
+    /* Asks a question, after the facts were printed. Returns 0 for yes, ERR_REJECTED for no, and
+     * another error if there is no answer. */
     int (*confirm)(void *arg, enum restore_question question, struct buf *error);
 
     /* Only for manual_restore_run. */
     enum restore_source source;
     const char *path; /* of the snapshot; or of a data directory, if not the member's own */
-    struct env_file *snapshot;
+    struct env_file *snapshot; /* NULL: it comes from read_input */
+    restore_read_fn *read_input;
+    /* A backup other than the member's own, with its keys; NULL: none. It is only read. */
+    struct objstore *other_store;
+    const struct backup_trust *other_trust;
     struct backup_target target;
     uint32_t timeline;         /* 0: automatic */
     const struct cms_key *key; /* may be NULL */
     uint64_t request_hash;     /* equal for a repeated command, and only for that */
-    bool skips_hash_check, is_dry_run;
+    bool only_resumes;         /* fail instead of beginning a restore */
+    bool skips_hash_check, drops_leases, is_dry_run;
     offline_clone_fn *clone; /* may be NULL */
 };
 

@@ -29,7 +29,7 @@ static bool markers_equal(const struct restore_markers *a, const struct restore_
     return a->count == b->count && memcmp(a->items, b->items, a->count * sizeof(a->items[0])) == 0;
 }
 
-uint64_t startup_stored_cluster_id(const struct restore_staging *dirs)
+struct wal_metadata startup_stored_ids(const struct restore_staging *dirs)
 {
     char *wal = data_dir_wal(dirs->data_dir, dirs->wal_dir);
     struct buf ignored = BUF_INIT;
@@ -38,10 +38,10 @@ uint64_t startup_stored_cluster_id(const struct restore_staging *dirs)
     int err = wal_read_metadata(&options, &ids);
     buf_deinit(&ignored);
     mem_free(wal);
-    return err == 0 ? ids.cluster_id : 0;
+    return err == 0 ? ids : (struct wal_metadata){0};
 }
 
-static void position_read(struct startup *st)
+void startup_position_read(struct startup *st)
 {
     const struct offline_member_dirs dirs = {st->staging.disk, st->staging.data_dir,
                                              st->staging.wal_dir};
@@ -61,6 +61,10 @@ static void position_read(struct startup *st)
     }
     /* The database may be readable although the WAL is not. */
     st->position.revision = (uint64_t)m.revision;
+    struct backup_origin origin;
+    if (m.revision == 0 && backup_origin_load(dirs.disk, dirs.data_dir, &origin) == 0) {
+        st->position.revision = (uint64_t)origin.start_revision; /* of an earlier restore */
+    }
     restore_barrier_members_append(&m.members, &st->voters, &st->learners);
     offline_member_close(&m);
     buf_deinit(&cause);
@@ -115,8 +119,9 @@ static enum startup_marker marker_effect(const struct restore_staging *dirs,
     if (is_staged) {
         return STARTUP_MARKED_COMMITTED;
     }
-    return m->cluster_id == 0 || startup_stored_cluster_id(dirs) == m->cluster_id ? STARTUP_UNMARKED
-                                                                                  : STARTUP_MARKED;
+    return m->cluster_id == 0 || startup_stored_ids(dirs).cluster_id == m->cluster_id
+               ? STARTUP_UNMARKED
+               : STARTUP_MARKED;
 }
 
 int startup_marker_inspect(struct startup *st)
@@ -139,7 +144,7 @@ int startup_marker_inspect(struct startup *st)
     f->state = startup_inspect(&dirs);
     st->is_staged = st->result->has_data = false;
     if (!was_marked || f->state != before) {
-        position_read(st);
+        startup_position_read(st);
     }
     return 0;
 }

@@ -173,9 +173,11 @@ static void on_status(void *arg, const struct net_response *a)
     bool is_valid = restore_barrier_status_decode(buf_slice(&peer->body), &peer->status) == 0 &&
                     slice_equal_cstr(peer->status.name, peer->name) &&
                     restore_markers_decode(peer->status.markers, &peer->markers) == 0;
+    peer->reported_name = peer->status.name;
     if (!is_valid) {
         peer->status = (struct restore_barrier_status){0};
     }
+    peer->machine = peer->status.machine;
     if (peer->status.has_lost_files) { /* it does not serve, so it counts as silent */
         peer->unlinked_revision = peer->status.position.revision;
         peer->status = (struct restore_barrier_status){0};
@@ -185,6 +187,8 @@ static void on_status(void *arg, const struct net_response *a)
         peer->state = BARRIER_PEER_MARKED;
         buf_printf(&peer->failure, "waits for the restore %" PRIx64,
                    restore_markers_current(&peer->markers).cluster_id);
+    } else if (peer->status.is_unusable) {
+        buf_append_cstr(&peer->failure, "its data is unusable");
     } else if (a->status != 200) {
         request_start(peer, "/members", on_members);
         return;

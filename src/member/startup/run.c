@@ -34,7 +34,7 @@ bool startup_status_report(struct startup *st, const char *prefix)
     return true;
 }
 
-static int poll_pause(struct startup *st)
+int startup_poll_pause(struct startup *st)
 {
     if (st->options.is_canceled != NULL && st->options.is_canceled(st->options.arg)) {
         buf_append_cstr(st->error, "the start was canceled");
@@ -64,7 +64,7 @@ static int keep_waiting(struct startup *st)
                      : "this machine waits to join a restored cluster",
                  LOG_STR("reason", reason));
     }
-    return poll_pause(st);
+    return startup_poll_pause(st);
 }
 
 /* ---- facts ---- */
@@ -210,7 +210,7 @@ static int data_await(struct startup *st)
     if (startup_status_report(st, "")) {
         log_warn(buf_cstr(&st->status), LOG_STR("data-dir", st->member->data_dir));
     }
-    int err = poll_pause(st);
+    int err = startup_poll_pause(st);
     identify(st);
     if ((was_known && f->identity != STARTUP_IDENTITY_UNKNOWN) ||
         env_mono_ms(st->env) >= st->arrival_end_ms) {
@@ -232,6 +232,11 @@ static int set_aside(struct startup *st)
 static int marker_act(struct startup *st, enum startup_action action)
 {
     int err = startup_marker_act(st, action);
+    if (err == ERR_NO_SPACE) { /* the restore needs this machine, and the action can be repeated */
+        buf_append_slice(&st->reason, buf_slice(st->error));
+        buf_clear(st->error);
+        return keep_waiting(st);
+    }
     return err == ERR_LOCKED ? keep_waiting(st) : err;
 }
 
@@ -338,7 +343,7 @@ struct startup *startup_create(const struct startup_options *options, struct sta
     st->facts =
         (struct startup_facts){.has_join_list = config->has_join_list,
                                .is_existing_cluster = config->driver.is_existing_cluster,
-                               .has_standby_source = options->has_standby_source,
+                               .has_standby_source = config->has_standby_source,
                                .may_resync = options->repairs && !config->driver.force_new_cluster};
     st->facts.has_other_list =
         options->replaced_list[0] != '\0' &&

@@ -46,8 +46,7 @@ struct startup_options {
     int64_t start_revision;    /* --restore-start-revision */
     bool allows_plaintext;     /* --restore-allow-plaintext */
     bool allows_unauthenticated;
-    bool repairs;            /* --repair */
-    bool has_standby_source; /* --standby-of */
+    bool repairs; /* --repair */
 
     /* Opens the member with `config`. After ERR_DATABASE it may be called once more. */
     int (*open_member)(void *arg, struct buf *error);
@@ -78,5 +77,21 @@ struct restore_staging startup_directories(const struct node_config *config);
  * Thread: main, outside any callback. The call runs the event loop. */
 MUST_USE int startup_run(const struct startup_options *options, struct startup_result *out,
                          struct buf *error);
+
+/* Returns true if `err`, from startup_run or from a member that has failed, means damaged data. */
+bool startup_is_data_error(int err);
+
+/* When to start again with unusable data. A change of the files or a restore marker always suffices. */
+enum startup_retry {
+    STARTUP_RETRY_AFTER_CHANGE,
+    STARTUP_RETRY_WITH_PEER, /* when another member runs, whose database could replace this one */
+    STARTUP_RETRY_LATER,     /* after a few seconds, because the failure may not recur */
+};
+
+/* Keeps a server with --join up while its data is unusable. It passes /livez, and publishes `reason`
+ * at /readyz. Returns 0 when the caller should start again, ERR_CLOSED if canceled, or the error of a
+ * listener, described in the empty `error`. Thread: as for startup_run. */
+MUST_USE int startup_repair_await(const struct startup_options *options, const char *reason,
+                                  enum startup_retry retry, struct buf *error);
 
 #endif

@@ -860,6 +860,8 @@ int config_build(struct flags *f, const char *default_host, struct config *out, 
     copy_urls(&out->listen_metrics, &m->metrics_urls);
     copy_urls(&out->listen_peer, &m->peer_urls);
     m->has_join_list = flag_text(f, FLAG_ID_JOIN)[0] != 0;
+    m->has_standby_source = flag_text(f, FLAG_ID_STANDBY_OF)[0] != 0;
+    m->real_data_dir = out->real_data_dir = os_path_resolve(out->data_dir);
     build_connections(f, m);
     build_backup(f, m);
     build_checks(f, m);
@@ -880,6 +882,7 @@ void config_deinit(struct config *c)
     strv_deinit(&c->advertise_client_urls);
     strv_deinit(&c->discovery_endpoints);
     mem_free(c->data_dir);
+    mem_free(c->real_data_dir);
     mem_free(c->initial_cluster);
     mem_free(c->advertise_peer);
     mem_free(c->advertise_client);

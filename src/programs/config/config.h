@@ -48,6 +48,7 @@ struct config {
     struct strv advertise_peer_urls;
     struct strv advertise_client_urls;
     struct strv discovery_endpoints;
+    char *real_data_dir;
     char *data_dir;
     char *initial_cluster;
     char *advertise_peer;   /* advertise_peer_urls, comma-separated */

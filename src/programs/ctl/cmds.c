@@ -827,23 +827,27 @@ static const struct cli_cmd root_cmds[] = {
      .group = "auth",
      .subs = ctl_pki_cmds,
      .is_cairn_only = true},
-    {.use = "restore [<file>]",
+    {.use = "restore [<file> | - | <url>]",
      .brief = "Restore the whole cluster from a snapshot, the backup or a surviving disk",
-     .detail = "Run it as root on one member of a cluster with --join. It verifies the source and "
-               "asks before it changes anything. "
-               "It then prints the `rejoin` command for the other machines that have data.\n\n"
-               "The new cluster starts above all earlier revisions, so kube-apiserver needs no "
-               "restart. Old data is moved aside, never deleted. "
-               "If the command is interrupted, run it again, or with --cancel.",
+     .detail =
+         "Run it on one member of a cluster with --join: as root beside cairn.service, or with the "
+         "member's settings in the environment, as in its pod. It verifies the source and "
+         "asks before it changes anything. "
+         "It then prints the `rejoin` command for the other machines that have data.\n\n"
+         "The new cluster starts above all earlier revisions, so kube-apiserver needs no "
+         "restart. Old data is moved aside, never deleted. "
+         "If the command is interrupted, run it again, or with --cancel.",
      .example =
-         "  @ restore snapshot.db\n  @ restore --to -10m\n  @ restore --from-disk --without=m2,m3",
+         "  @ restore snapshot.db\n  @ restore --to -10m\n  @ restore --from-disk --without=m2,m3\n"
+         "  @ restore --yes - < snapshot.db\n  @ restore s3://bucket/other-cluster",
      .group = "cluster",
      .flags = ctl_restore_flags,
      .run = ctl_run_restore,
      .is_cairn_only = true},
     {.use = "rejoin <id>",
      .brief = "Move this machine to the cluster that `restore` creates",
-     .detail = "Run it as root, with the ID that `restore` has printed. The member stops serving. "
+     .detail = "Run it like `restore`, with the ID that that command has printed. The member stops "
+               "serving. "
                "It moves its data aside and joins when the restored cluster runs.",
      .example = "  @ rejoin 8e9e05c52164694d",
      .group = "cluster",

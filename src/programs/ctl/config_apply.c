@@ -312,6 +312,7 @@ static int use_member(struct ctl *c)
     struct join_list list = {0};
     struct ctl_config config = {0};
     int rc = ctl_service_file_read(c, MEMBER_SETTINGS_FILE, &text);
+    member_settings_unfold(&text);
     const char *dir = ctl_cstr(c, member_settings_find(buf_slice(&text), "CAIRN_PKI_DIR"));
     if (rc == 0 && dir[0] != '\0' &&
         join_list_parse(ctl_cstr(c, member_settings_find(buf_slice(&text), "CAIRN_JOIN")), &list,

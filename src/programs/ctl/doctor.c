@@ -83,6 +83,7 @@ static const struct {
     {"client_locked_out", ""},
     {"snapshot_slow", "member_unreachable packet_loss network_slow learner_catching_up "
                       "member_lagging " OF_AN_ABSENCE},
+    {"data_unusable", OF_AN_ABSENCE},
     {"join_waiting", OF_AN_ABSENCE},
     {"member_unreachable", "packet_loss " OF_AN_ABSENCE},
     {"learner_not_started", OF_AN_ABSENCE},

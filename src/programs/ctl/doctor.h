@@ -49,7 +49,8 @@ enum doctor_alarm { DOCTOR_NOSPACE = 1, DOCTOR_CORRUPT = 2 };
 /* Why a member or an endpoint has no status. */
 enum doctor_absence {
     DOCTOR_UNREACHABLE,
-    DOCTOR_RESTORING,     /* an automatic restore is in progress there */
+    DOCTOR_RESTORING,     /* it takes part in a restore */
+    DOCTOR_UNUSABLE,      /* it has --join, and its member cannot run on its data */
     DOCTOR_JOINING,       /* it has --join and no data, and waits */
     DOCTOR_OTHER_CLUSTER, /* it responded with another cluster ID */
 };

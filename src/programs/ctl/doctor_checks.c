@@ -96,6 +96,7 @@ static double has_other_cas(const struct doctor_state *s, const struct doctor_me
 MEASURE(is_unreachable, m->id != 0 && m->is_started && is_absent(m, DOCTOR_UNREACHABLE))
 MEASURE(is_unknown_endpoint, m->id == 0 && is_absent(m, DOCTOR_UNREACHABLE))
 MEASURE(is_restoring, is_absent(m, DOCTOR_RESTORING))
+MEASURE(is_unusable, is_absent(m, DOCTOR_UNUSABLE))
 MEASURE(is_joining, is_absent(m, DOCTOR_JOINING) && has_responding_member(s))
 MEASURE(is_without_cluster, is_absent(m, DOCTOR_JOINING) && !has_responding_member(s))
 MEASURE(is_in_other_cluster, is_absent(m, DOCTOR_OTHER_CLUSTER))
@@ -221,9 +222,11 @@ const struct doctor_check doctor_checks[] = {
                "follow "
                "the link."},
     {"restore", DOCTOR_CRITICAL, "restore_in_progress", .measure_member = is_restoring,
-     .message = "$E does not serve yet, because an automatic restore is in progress: $R",
-     .remedy = "Leave it running, and start every machine that it is waiting for. It serves when "
-               "all machines have restored the same recovery point."},
+     .message = "$E does not serve yet, because a restore is in progress: $R",
+     .remedy = "Leave it running, and follow the advice in its reason."},
+    {"data", DOCTOR_CRITICAL, "data_unusable", .measure_member = is_unusable,
+     .message = "$E does not serve: $R",
+     .remedy = "With a quorum, replace this member. Otherwise run `cairnctl restore`."},
     {"join", DOCTOR_CRITICAL, "join_without_cluster", .measure_member = is_without_cluster,
      .message = "$E has no data and waits to join, and no queried member serves: $R",
      .remedy = "Leave it running, and follow the advice in its reason."},

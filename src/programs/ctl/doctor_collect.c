@@ -72,6 +72,7 @@ static struct net_response http_get(struct ctl *c, struct doctor_probe *s, const
 static void detect_restore(struct ctl *c, struct doctor_probe *s)
 {
     static const struct slice prefixes[] = {[DOCTOR_RESTORING] = SLICE_LIT("[-]restore failed: "),
+                                            [DOCTOR_UNUSABLE] = SLICE_LIT("[-]data failed: "),
                                             [DOCTOR_JOINING] = SLICE_LIT("[-]join failed: ")};
     struct net_response f = http_get(c, s, "/readyz");
     for (enum doctor_absence i = DOCTOR_RESTORING; f.status == 503 && i <= DOCTOR_JOINING; i++) {

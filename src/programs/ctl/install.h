@@ -12,7 +12,7 @@
 #ifndef CTL_INSTALL_H
 #define CTL_INSTALL_H
 
-#include "ctl/ctl.h"
+#include "ctl/service.h"
 #include "membership/join_list.h"
 #include "tls/pki.h"
 
@@ -34,7 +34,7 @@ struct install_plan {
     const char *source_dir;   /* --pki */
     const char *member_dir;   /* its part for members */
     struct pki_ca *client_ca; /* from member_dir */
-    struct buf settings;      /* what the unit reads now */
+    struct service_unit unit; /* before the installation */
     struct buf additions;     /* lines that it lacks */
     const char *repository;   /* a directory to create; NULL: none */
     bool has_data;

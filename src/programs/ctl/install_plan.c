@@ -75,29 +75,37 @@ static int drop_in_require(struct install_plan *p, const char *name, const char 
 
 const char *install_plan_setting(const struct install_plan *p, const char *variable)
 {
-    return ctl_cstr(p->c, member_settings_find(buf_slice(&p->settings), variable));
+    return ctl_service_value(&p->unit.variables, variable);
 }
 
-/* The plan would examine and protect the wrong directory. */
-static int drop_ins_check(struct install_plan *p)
+/* The unit's default name, the host name, is no choice of the administrator. */
+static int default_name_forget(struct install_plan *p)
 {
-    struct strv names = {0};
-    int rc = 0;
-    (void)!env_list_names(p->c->env->disk, SERVICE_DROP_IN_DIR, &names);
-    for (size_t i = 0; rc == 0 && i < names.count; i++) {
-        const char *path = ctl_pki_path(p->c, SERVICE_DROP_IN_DIR "/%s", names.items[i]);
-        struct buf text = BUF_INIT;
-        rc = ctl_service_file_read(p->c, path, &text);
-        if (rc == 0 && (strstr(buf_cstr(&text), "ETCD_DATA_DIR") != NULL ||
-                        strstr(buf_cstr(&text), "ETCD_WAL_DIR") != NULL)) {
-            rc = FAIL(
-                p, "%s sets the data or WAL directory. Move that setting to " MEMBER_SETTINGS_FILE,
-                path);
-        }
-        buf_wipe(&text);
+    struct strv from_files = {0};
+    char host_name[OS_HOST_NAME_MAX];
+    os_hostname(host_name, sizeof(host_name));
+    host_name[strcspn(host_name, ".")] = '\0';
+    int rc = ctl_service_file_variables(p->c, &p->unit, &from_files);
+    if (ctl_service_value(&from_files, "ETCD_NAME")[0] == '\0' &&
+        strcmp(install_plan_setting(p, "ETCD_NAME"), host_name) == 0) {
+        strv_add(&p->unit.variables, SLICE_LIT("ETCD_NAME="));
     }
-    strv_deinit(&names);
+    strv_deinit(&from_files);
     return rc;
+}
+
+static int unit_read(struct install_plan *p)
+{
+    int rc = ctl_command_run(p->c, "systemctl daemon-reload");
+    if (rc != 0) {
+        return rc;
+    }
+    (void)ctl_service_find(&p->unit);
+    rc = ctl_service_load(p->c, &p->unit);
+    if (rc != 0) {
+        return rc;
+    }
+    return default_name_forget(p);
 }
 
 static int settings_read(struct install_plan *p)
@@ -106,18 +114,11 @@ static int settings_read(struct install_plan *p)
                                             "ETCD_PEER_CERT_FILE",       "ETCD_TRUSTED_CA_FILE",
                                             "ETCD_PEER_TRUSTED_CA_FILE", "ETCD_DISCOVERY_SRV",
                                             "ETCD_DISCOVERY_ENDPOINTS"};
-    struct buf unit = BUF_INIT;
-    int rc = ctl_service_unit_read(p->c, &unit);
-    if (rc == 0 && strstr(buf_cstr(&unit), ETCD_SETTINGS_FILE) != NULL) {
-        rc = ctl_service_file_read(p->c, ETCD_SETTINGS_FILE, &p->settings);
-        buf_append_byte(&p->settings, '\n');
-    }
-    buf_deinit(&unit);
-    rc = rc != 0 ? rc : ctl_service_file_read(p->c, MEMBER_SETTINGS_FILE, &p->settings);
+    int rc = unit_read(p);
     for (size_t i = 0; rc == 0 && i < ARRAY_LEN(conflicts); i++) {
         if (install_plan_setting(p, conflicts[i])[0] != '\0') {
             rc = FAIL(p,
-                      "%s is set in " MEMBER_SETTINGS_FILE " or " ETCD_SETTINGS_FILE
+                      "%s is set in cairn.service, " MEMBER_SETTINGS_FILE " or " ETCD_SETTINGS_FILE
                       ", and conflicts "
                       "with this installation. Remove it, or configure the member manually: see "
                       "docs/how-to/own-certificates.md",
@@ -128,7 +129,7 @@ static int settings_read(struct install_plan *p)
         rc = FAIL(p, "ETCD_LISTEN_PEER_URLS has an http:// URL, but the members use TLS. Remove it "
                      "from " MEMBER_SETTINGS_FILE " and " ETCD_SETTINGS_FILE);
     }
-    return rc != 0 ? rc : drop_ins_check(p);
+    return rc;
 }
 
 /* An empty `value` leaves the variable as it is. */
@@ -367,8 +368,13 @@ static int lists_check(struct install_plan *p, const char *list)
 /* Appends the setting that lets the service write to a directory outside its state directory. */
 static int directory_allow(struct install_plan *p, const char *dir, struct buf *drop_in)
 {
-    if (dir[0] == '\0' || is_below(dir, SERVICE_STATE_DIR)) {
+    if (dir[0] == '\0') {
         return 0;
+    }
+    struct os_owner owner;
+    int rc = ctl_directory_owner(p->c, dir, &owner);
+    if (rc != 0 || is_below(dir, SERVICE_STATE_DIR)) {
+        return rc;
     }
     buf_printf(drop_in, "[Service]\nReadWritePaths=%s\n", dir);
     return env_exists(p->c->env->disk, dir)
@@ -422,13 +428,19 @@ static int repository_plan(struct install_plan *p, const char *dir)
     if (!is_plain(dir)) {
         return FAIL(p, "the path in --backup-to must not contain spaces or special characters");
     }
+    struct os_owner owner;
+    int rc = ctl_directory_owner(p->c, dir, &owner);
+    if (rc != 0) {
+        return rc;
+    }
     if (!env_exists(p->c->env->disk, dir)) {
-        if (!os_is_on_mounted_file_system(parent)) {
-            return FAIL(p,
-                        "the repository %s does not exist, and its parent directory is not on a "
-                        "mounted file system. Mount the shared file system. To use a local "
-                        "directory anyway, run `install -d -m 0750 -o cairn -g cairn %s`",
-                        dir, dir);
+        if (!os_is_mount_point(parent)) {
+            return FAIL(
+                p,
+                "the repository %s does not exist, and its parent directory is not a "
+                "mount point. Mount the shared file system. If it is mounted, "
+                "or to use a local directory, run `install -d -m 0750 -o cairn -g cairn %s`",
+                dir, dir);
         }
         p->repository = dir;
     }
@@ -489,6 +501,6 @@ void install_plan_deinit(struct install_plan *p)
     }
     join_list_deinit(&p->list);
     pki_ca_destroy(p->client_ca);
-    buf_wipe(&p->settings);
+    ctl_service_deinit(&p->unit);
     buf_deinit(&p->additions);
 }

@@ -183,14 +183,21 @@ static int member_read(struct etcd_export *e)
     struct flags flags;
     flags_init(&flags);
     log_level_set(LOG_FATAL); /* the server's startup lines */
-    int rc = ctl_service_environment_adopt(c);
-    rc = rc != 0 ? rc : ctl_service_config_build(c, &flags, &config);
+    struct service_unit unit = {0};
+    (void)ctl_service_find(&unit);
+    int rc = ctl_service_load(c, &unit);
+    if (rc == 0) {
+        ctl_service_environment_adopt(c, &unit);
+        rc = ctl_service_config_build(c, &flags, &config);
+    }
+    ctl_service_deinit(&unit);
     if (rc == 0 &&
         (config_file_path(&flags) != NULL || !env_exists(c->env->disk, config.data_dir))) {
-        rc = cli_fail(&c->fail, CLI_RC_ERROR,
-                      "this machine has no member whose settings are variables of cairn.service, "
-                      "and whose data is in %s",
-                      config.data_dir);
+        rc = cli_fail(
+            &c->fail, CLI_RC_ERROR,
+            "this machine has no member whose settings are variables or flags of cairn.service, "
+            "and whose data is in %s",
+            config.data_dir);
     }
     if (rc != 0) {
         buf_append_cstr(&c->advice,

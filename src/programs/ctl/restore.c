@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `restore` and `rejoin`: connect startup/manual_restore.h to the installed member and the terminal.
+ * `restore` and `rejoin`: connect startup/manual_restore.h to this machine's member and the terminal.
  *
  * The command builds the server's configuration with the server's own code. It opens the snapshot
  * and the keys as root, and then acts as the owner of the data directory, so that a kill never
@@ -22,12 +22,15 @@
 #include "utl/backup_cmd.h"
 
 enum { ANSWER_BYTES_MAX = 256 };
+enum answer { ANSWER_NONE, ANSWER_YES, ANSWER_NO };
+
+#define STDIN_NAME "standard input"
 
 #define FAIL(r, ...) cli_fail(&(r)->c->fail, CLI_RC_ERROR, __VA_ARGS__)
 /* clang-format off */
 #define SHARED_FLAGS                                                                               \
     {"no-service", 0, CLI_BOOL, NULL,                                                              \
-     "do not use systemd: print when to restart the member, and read its settings from the environment if they are there"}, \
+     "do not start cairn.service, and prefer the member's settings in this command's environment to those of that unit"}, \
     {"wait", 0, CLI_DURATION, "1h", "how long to wait for the other machines"}
 /* clang-format on */
 
@@ -42,13 +45,21 @@ const struct cli_flag ctl_restore_flags[] = {
     {"allow-plaintext", 0, CLI_BOOL, NULL, "accept backup objects that are not encrypted"},
     {"allow-unauthenticated", 0, CLI_BOOL, NULL,
      "accept backup objects without checking their HMAC"},
+    {"backup-auth-key-file", 0, CLI_STRING, NULL,
+     "comma-separated authentication keys of the backup URL in the argument (default: those of the "
+     "member)"},
     {"backup-key", 0, CLI_STRING, NULL,
-     "PEM private key that decrypts the backup (default: CAIRN_RESTORE_KEY_FILE of the member)"},
+     "PEM private key that decrypts the backup, or - for standard input (default: "
+     "CAIRN_RESTORE_KEY_FILE of the member)"},
     {"cancel", 0, CLI_BOOL, NULL, "cancel this machine's restore, and return to the old cluster"},
+    {"drop-leases", 0, CLI_BOOL, NULL, "omit all leases and their keys, such as locks"},
     {"dry-run", 0, CLI_BOOL, NULL, "only verify the source and show the consequences"},
     {"excluded-are-off", 0, CLI_BOOL, NULL, "do not ask if the machines in --without are a quorum"},
     {"from-disk", 0, CLI_BOOL, NULL,
      "restore this member's data, or the data directory in the argument"},
+    {"resume", 0, CLI_BOOL, NULL,
+     "only continue the restore that the same arguments have begun; false: begin a new one if that "
+     "is committed"},
     {"skip-hash-check", 0, CLI_BOOL, NULL,
      "accept a file without a checksum, such as a copy of a database file"},
     {"start-revision", 0, CLI_UINT64, NULL,
@@ -70,9 +81,13 @@ struct restore {
     struct server_tls tls;
     struct server_tls_watch tls_watch; /* a restore may outlast the certificate */
     struct cms_key *key;
-    char *owned_dir; /* the data directory, or its nearest existing ancestor */
-    bool uses_service;
-    bool is_answered, is_confirmed;
+    struct backup_trust other_trust;
+    struct service_unit unit;
+    struct os_owner owner; /* of the data directory */
+    bool has_unit_settings;
+    bool is_stdin_data; /* so it has no answers */
+    bool is_answered;
+    enum answer answer;
     struct manual_restore_options options;
 };
 
@@ -98,27 +113,33 @@ static void on_no_answer(void *arg, int cause)
     os_loop_stop(r->env);
 }
 
-static bool is_yes(struct slice line)
+static enum answer answer_parse(struct slice line)
 {
-    return slice_equal_cstr(gocompat_trim(line), "yes") ||
-           slice_equal_cstr(gocompat_trim(line), "y");
+    line = gocompat_trim(line);
+    if (slice_equal_cstr(line, "yes") || slice_equal_cstr(line, "y")) {
+        return ANSWER_YES;
+    }
+    return slice_equal_cstr(line, "no") || slice_equal_cstr(line, "n") ? ANSWER_NO : ANSWER_NONE;
 }
 
 static void on_answer(void *arg, struct slice line)
 {
     struct restore *r = arg;
-    r->is_confirmed = r->is_answered ? r->is_confirmed : is_yes(line);
+    r->answer = r->is_answered ? r->answer : answer_parse(line);
     on_no_answer(r, 0);
 }
 
-/* On a terminal Ctrl-C means no, so that the copy of the source is removed. */
-static bool answer_read(struct restore *r)
+/* On a terminal Ctrl-C ends only the question, so that the copy of the source is removed. */
+static enum answer answer_read(struct restore *r)
 {
     struct os_stdin_reader *reader = NULL;
     struct buf line = BUF_INIT;
-    r->is_answered = r->is_confirmed = false;
-    if (!os_is_tty(OS_STDIN)) {
-        r->is_confirmed = os_read_line(&line, ANSWER_BYTES_MAX) == 0 && is_yes(buf_slice(&line));
+    r->is_answered = false;
+    r->answer = ANSWER_NONE;
+    if (r->is_stdin_data || !os_is_tty(OS_STDIN)) {
+        if (!r->is_stdin_data && os_read_line(&line, ANSWER_BYTES_MAX) == 0) {
+            r->answer = answer_parse(buf_slice(&line));
+        }
         on_status(r, buf_cstr(&line));
     } else if (os_signal_watch(r->env, SIGINT, on_no_answer, r) == 0) {
         int err =
@@ -130,7 +151,7 @@ static bool answer_read(struct restore *r)
         os_signal_unwatch(r->env, SIGINT);
     }
     buf_deinit(&line);
-    return r->is_confirmed;
+    return r->answer;
 }
 
 static int confirm(void *arg, enum restore_question question, struct buf *error)
@@ -141,41 +162,65 @@ static int confirm(void *arg, enum restore_question question, struct buf *error)
         [RESTORE_ASK_START] = {"Continue?", "yes"},
         [RESTORE_ASK_QUORUM] = {"Are they off, and will they stay off?", "excluded-are-off"},
         [RESTORE_ASK_OLDER] = {"Continue with the older data?", "allow-older"},
-        [RESTORE_ASK_DISCARD] = {"Is it saved, or no longer needed?", "allow-older"}};
+        [RESTORE_ASK_DISCARD] = {"Is it saved, or no longer needed?", "allow-older"},
+        [RESTORE_ASK_RESUME] = {"Resume it, instead of beginning a new restore?", "resume"}};
     struct restore *r = arg;
-    if (cli_bool(r->c->cli, questions[question].flag)) {
+    const char *flag = questions[question].flag;
+    bool is_choice = question == RESTORE_ASK_RESUME;
+    if (cli_bool(r->c->cli, flag)) {
         return 0;
+    }
+    if (is_choice && cli_is_changed(r->c->cli, flag)) {
+        return ERR_REJECTED;
     }
     buf_printf(&r->c->out, "%s (yes/no) ", questions[question].text);
     ctl_flush(r->c);
-    if (answer_read(r)) {
+    enum answer answer = answer_read(r);
+    if (answer == ANSWER_YES) {
         return 0;
     }
-    buf_printf(error, "not confirmed. In a script, answer with --%s", questions[question].flag);
-    return ERR_REJECTED;
+    buf_printf(error, "not confirmed. %s, answer with --%s%s",
+               r->is_stdin_data ? "With data on standard input" : "In a script", flag,
+               is_choice ? " or --resume=false" : "");
+    return answer == ANSWER_NO ? ERR_REJECTED : ERR_CLOSED;
 }
 
-static int user_switch(struct restore *r, const char *path)
+static int input_read(void *arg, struct buf *out, struct buf *error)
 {
-    if (os_act_as_owner(path) == 0) {
+    (void)arg;
+    int err = os_read_stdin_some(out);
+    if (err != 0) {
+        buf_append_cstr(error, "cannot read " STDIN_NAME ": ");
+        os_append_errno(error);
+    }
+    return err;
+}
+
+static int user_switch(struct restore *r, struct os_owner user)
+{
+    if (os_act_as(user) == 0) {
         return 0;
     }
-    int rc = FAIL(r, "cannot act as the owner of %s: ", r->owned_dir);
+    int rc = FAIL(r, "cannot act as the user %" PRIu32 ": ", user.uid);
     os_append_errno(&r->c->fail.text);
     return rc;
 }
 
-static int restart(void *arg, struct buf *error)
+static int server_start(void *arg, struct buf *error)
 {
     struct restore *r = arg;
     ensure(error == &r->c->fail.text);
-    if (!r->uses_service) {
-        on_status(r, "Stop this machine's member now, and start it again with the same settings.");
+    if (!r->has_unit_settings || cli_bool(r->c->cli, "no-service")) {
+        on_status(
+            r,
+            "This machine's server does not respond. Start it now, unless it is already starting.");
         return 0;
     }
-    int rc = user_switch(r, NULL);
-    rc = rc != 0 ? rc : ctl_command_run(r->c, "systemctl restart --no-block cairn");
-    return user_switch(r, r->owned_dir) == 0 && rc == 0 ? 0 : ERR_IO;
+    if (user_switch(r, (struct os_owner){0}) != 0) {
+        return ERR_IO;
+    }
+    int rc = ctl_command_run(r->c, "systemctl start --no-block cairn");
+    return user_switch(r, r->owner) == 0 && rc == 0 ? 0 : ERR_IO;
 }
 
 /* ---- the member's settings ---- */
@@ -203,43 +248,85 @@ static int tls_open(struct restore *r, struct buf *error)
                : os_env_source_set(r->env, r->config.local_address);
 }
 
+/* Prefers the unit, because a shell may still have the variables of another cluster. */
+static int environment_choose(struct restore *r)
+{
+    struct ctl *c = r->c;
+    bool has_own = os_getenv("CAIRN_JOIN") != NULL || os_getenv("ETCD_CONFIG_FILE") != NULL;
+    if ((has_own && (cli_bool(c->cli, "no-service") || !ctl_is_root())) ||
+        !ctl_service_find(&r->unit)) {
+        return 0;
+    }
+    int rc = ctl_service_load(c, &r->unit);
+    if (rc != 0) {
+        buf_append_cstr(&c->advice, "  To ignore the unit, export the member's ETCD_* and CAIRN_* "
+                                    "settings, and add --no-service.\n");
+        return rc;
+    }
+    r->has_unit_settings = !has_own ||
+                           ctl_service_value(&r->unit.variables, "CAIRN_JOIN")[0] != '\0' ||
+                           ctl_service_value(&r->unit.variables, "ETCD_CONFIG_FILE")[0] != '\0';
+    if (!r->has_unit_settings) {
+        return 0;
+    }
+    if (has_own) {
+        on_status(
+            r,
+            "Using the settings of cairn.service. For those in the environment, add --no-service.");
+    }
+    if (r->options.other_store != NULL) {
+        ctl_variables_remove("AWS_"); /* they were meant for that backup */
+    }
+    ctl_service_environment_adopt(c, &r->unit);
+    return 0;
+}
+
 static int settings_load(struct restore *r)
 {
     static const struct node_host host = {.append_errno = os_append_errno};
-    struct ctl *c = r->c;
-    if (cli_is_changed(c->cli, "endpoints")) {
-        return FAIL(r, "this command acts on this machine's member. Remove --endpoints");
+    struct node_config *member = &r->config.server.member;
+    int rc = environment_choose(r);
+    if (rc != 0) {
+        return rc;
     }
-    if (r->uses_service && !ctl_is_root()) {
-        return FAIL(r, "this command restarts cairn.service. Run it as root");
+    rc = ctl_service_config_build(r->c, &r->flags, &r->config);
+    if (rc != 0) {
+        return rc;
     }
-    bool has_own = !r->uses_service &&
-                   (os_getenv("CAIRN_JOIN") != NULL || os_getenv("ETCD_CONFIG_FILE") != NULL);
-    if (!has_own && ctl_service_environment_adopt(c) != 0) {
-        buf_append_cstr(&c->advice, "  With another supervisor, export the member's ETCD_* and "
-                                    "CAIRN_* settings, and add --no-service.\n");
-        return CLI_RC_ERROR;
+    if (!member->has_join_list) {
+        return FAIL(
+            r, "CAIRN_JOIN is not set in cairn.service or in this command's environment. Run "
+               "the command on a member of a cluster with --join. Without systemd, first export "
+               "its flags as variables, such as ETCD_NAME, ETCD_DATA_DIR and CAIRN_JOIN. For "
+               "other clusters, see docs/how-to/etcd-commands.md");
     }
-    int rc = ctl_service_config_build(c, &r->flags, &r->config);
-    if (rc == 0 && !r->config.server.member.has_join_list) {
-        rc = FAIL(r,
-                  "CAIRN_JOIN is not set for this machine's member. Run the command on a member of "
-                  "a cluster with --join. For other clusters, see docs/how-to/etcd-commands.md");
+    const char *wal_dir = member->driver.wal_dir;
+    if (r->has_unit_settings &&
+        (r->config.data_dir[0] != '/' || (wal_dir[0] != '\0' && wal_dir[0] != '/'))) {
+        return FAIL(
+            r, "the data or WAL directory of cairn.service is a relative path. Make it absolute");
     }
-    if (rc == 0 && os_env_create(NULL, &r->env) != 0) {
-        rc = FAIL(r, "cannot start the event loop");
+    rc =
+        ctl_directory_owner(r->c, r->config.data_dir, &r->owner); /* --peer-auto-tls writes there */
+    if (rc != 0) {
+        return rc;
     }
-    r->config.server.member.env = r->env;
-    r->config.server.member.host = &host;
-    return rc != 0 ? rc : ctl_pki_status(c, tls_open(r, &c->fail.text));
+    member->env = r->env;
+    member->host = &host;
+    return ctl_pki_status(r->c, tls_open(r, &r->c->fail.text));
 }
 
 static int restore_open(struct restore *r, struct ctl *c)
 {
-    *r = (struct restore){.c = c, .uses_service = !cli_bool(c->cli, "no-service")};
+    *r = (struct restore){.c = c};
     log_level_set(LOG_FATAL); /* the output is the result and the next step */
     flags_init(&r->flags);
-    int rc = settings_load(r);
+    if (cli_is_changed(c->cli, "endpoints")) {
+        return FAIL(r, "this command acts on this machine's member. Remove --endpoints");
+    }
+    if (os_env_create(NULL, &r->env) != 0) {
+        return FAIL(r, "cannot start the event loop");
+    }
     r->options =
         (struct manual_restore_options){.member = {.config = &r->config.server.member,
                                                    .peer_urls = &r->config.advertise_peer_urls,
@@ -249,38 +336,49 @@ static int restore_open(struct restore *r, struct ctl *c)
                                                    .disk_free = os_disk_free,
                                                    .arg = r},
                                         .wait_ms = (uint64_t)cli_number(c->cli, "wait") / 1000000,
-                                        .restart = restart,
+                                        .start = server_start,
+                                        .read_input = input_read,
+                                        .other_trust = &r->other_trust,
                                         .clone = os_file_clone,
                                         .confirm = confirm};
-    return rc;
+    return 0;
 }
 
 static int privileges_drop(struct restore *r)
 {
-    struct env_disk *disk = r->env->disk;
-    int rc = r->uses_service
-                 ? ctl_command_run(r->c, "install -d -m 0700 -o cairn -g cairn " SERVICE_STATE_DIR)
-                 : 0;
-    r->owned_dir = mem_strdup(r->config.data_dir);
-    while (strlen(r->owned_dir) > 1 && !env_exists(disk, r->owned_dir)) {
-        char *parent = env_path_dir(r->owned_dir);
-        mem_free(r->owned_dir);
-        r->owned_dir = parent;
+    const char *dir = r->config.data_dir;
+    const char *user = r->has_unit_settings ? ctl_service_value(&r->unit.properties, "User") : "";
+    bool needs_user = user[0] != '\0' && strcmp(user, "root") != 0 && strcmp(user, "0") != 0;
+    int rc = 0;
+    if (needs_user && slice_has_prefix(slice_cstr(dir), SLICE_LIT(SERVICE_STATE_DIR))) {
+        /* As StateDirectory= does at the next start. */
+        rc = ctl_command_run(
+            r->c, ctl_pki_path(r->c, "install -d -m 0700 -o %s " SERVICE_STATE_DIR, user));
     }
-    rc = rc != 0 ? rc : user_switch(r, r->owned_dir);
-    if (rc == 0 && r->uses_service && ctl_is_root()) {
-        rc = FAIL(r,
-                  "%s is missing or belongs to root. Check its mount, and run `install -d -m 0700 "
-                  "-o cairn -g cairn %s`",
-                  r->config.data_dir, r->config.data_dir);
+    if (rc != 0) {
+        return rc;
     }
-    return rc;
+    rc = ctl_directory_owner(r->c, dir, &r->owner);
+    if (rc != 0) {
+        return rc;
+    }
+    if (needs_user && r->owner.uid == 0) {
+        return FAIL(
+            r,
+            "%s is missing or belongs to root. Check its mount, and run `mkdir -p -m 0700 %s "
+            "&& chown -h %s: %s`",
+            dir, dir, user, dir);
+    }
+    return user_switch(r, r->owner);
 }
 
 static void restore_close(struct restore *r)
 {
     if (r->options.snapshot != NULL) {
         r->options.snapshot->ops->close(r->options.snapshot);
+    }
+    if (r->options.other_store != NULL) {
+        objstore_close(r->options.other_store);
     }
     if (r->env != NULL) {
         server_tls_watch_join(&r->tls_watch);
@@ -290,53 +388,170 @@ static void restore_close(struct restore *r)
     config_deinit(&r->config);
     server_tls_close(&r->tls);
     flags_deinit(&r->flags);
-    mem_free(r->owned_dir);
+    ctl_service_deinit(&r->unit);
 }
 
 /* ---- the source ---- */
 
+static bool has_url(const struct cli_ctx *cli)
+{
+    return cli->arg_count > 0 && memmem(cli->args[0].data, cli->args[0].len, "://", 3) != NULL;
+}
+
+static int stdin_claim(struct restore *r)
+{
+    if (r->is_stdin_data) {
+        return FAIL(r, "the snapshot and --backup-key cannot both come from " STDIN_NAME);
+    }
+    if (os_is_tty(OS_STDIN)) {
+        return FAIL(
+            r, STDIN_NAME
+            " is a terminal. Redirect a file to it; with `kubectl exec`, use -i without -t");
+    }
+    r->is_stdin_data = true;
+    return 0;
+}
+
+static int key_receive(struct restore *r)
+{
+    struct buf pem = BUF_INIT;
+    int rc = stdin_claim(r);
+    if (rc != 0) {
+        return rc;
+    }
+    if (os_read_stdin(&pem, CMS_FILE_BYTES_MAX) != 0 || pem.len == 0) {
+        rc = FAIL(r, STDIN_NAME
+                  " is empty, unreadable or too large for a key. With `kubectl exec`, add -i");
+    } else {
+        rc = ctl_pki_status(r->c,
+                            cms_key_parse(STDIN_NAME, buf_slice(&pem), &r->key, &r->c->fail.text));
+    }
+    buf_wipe(&pem);
+    return rc;
+}
+
 /* The member's own key file need not exist until a restore needs it. */
 static int key_load(struct restore *r)
 {
-    const char *given = flag_of(r, "backup-key");
-    const char *path = given[0] != '\0' ? given : flag_text(&r->flags, FLAG_ID_RESTORE_KEY_FILE);
-    int err = given[0] == '\0' && !env_exists(r->env->disk, path)
-                  ? 0
-                  : cms_key_load(r->env->disk, path, &r->key, &r->c->fail.text);
-    r->options.key = r->key;
-    return err;
+    const char *path = flag_of(r, "backup-key");
+    if (strcmp(path, "-") == 0) {
+        return key_receive(r);
+    }
+    if (path[0] == '\0') {
+        path = flag_text(&r->flags, FLAG_ID_RESTORE_KEY_FILE);
+        if (r->options.other_store != NULL || !env_exists(r->env->disk, path)) {
+            return 0;
+        }
+    }
+    return ctl_pki_status(r->c, cms_key_load(r->env->disk, path, &r->key, &r->c->fail.text));
+}
+
+/* Runs before the member's settings replace the environment, so it has the caller's credentials. */
+static int other_store_open(struct restore *r)
+{
+    const struct objstore_options o = {.env = r->env,
+                                       .url = ctl_cstr(r->c, r->c->cli->args[0]),
+                                       .credentials_file =
+                                           os_getenv("CAIRN_BACKUP_CREDENTIALS_FILE"),
+                                       .ca_file = os_getenv("CAIRN_BACKUP_CA_FILE"),
+                                       .get_env = os_getenv};
+    return ctl_pki_status(r->c, objstore_open(&o, &r->options.other_store, &r->c->fail.text));
+}
+
+static const char *full_url(const struct objstore *store)
+{
+    return store->location != NULL ? store->location : store->url;
+}
+
+static bool is_own_repository(const struct restore *r, const struct objstore *store)
+{
+    struct objstore_options o = r->config.server.member.backup_to;
+    struct objstore *own;
+    struct buf ignored = BUF_INIT;
+    bool is_own = strcmp(o.url, r->options.path) == 0;
+    o.env = r->env;
+    if (!is_own && o.url[0] != '\0' && objstore_open(&o, &own, &ignored) == 0) {
+        is_own = strcmp(full_url(own), full_url(store)) == 0;
+        objstore_close(own);
+    }
+    buf_deinit(&ignored);
+    return is_own;
+}
+
+static int backup_open(struct restore *r)
+{
+    struct manual_restore_options *o = &r->options;
+    struct node_config *member = &r->config.server.member;
+    struct buf *error = &r->c->fail.text;
+    const char *keys = flag_of(r, "backup-auth-key-file");
+    keys = keys[0] != '\0' ? keys : member->backup_auth_key_files;
+    if (o->other_store != NULL && is_own_repository(r, o->other_store)) {
+        objstore_close(o->other_store);
+        o->other_store = NULL;
+        member->backup_auth_key_files = keys;
+    }
+    r->other_trust.allows_unauthenticated = o->member.allows_unauthenticated;
+    int err =
+        o->other_store == NULL ? 0 : backup_trust_load(&r->other_trust, r->env->disk, keys, error);
+    if (err != 0 || !cli_is_changed(r->c->cli, "to")) {
+        return err;
+    }
+    err = backup_cmd_resolve_time(r->env, r->c->cli, error);
+    if (err != 0) {
+        return err;
+    }
+    return backup_target_parse(flag_of(r, "to"), &o->target, error);
+}
+
+static int snapshot_open(struct restore *r, const struct env_stat *stat)
+{
+    struct manual_restore_options *o = &r->options;
+    struct env_disk *disk = r->env->disk;
+    if (strcmp(o->path, "-") == 0) {
+        if (o->only_resumes) {
+            return FAIL(r, "--resume cannot tell whether " STDIN_NAME " has the same snapshot. A "
+                           "committed restore finishes without this command. To restore this "
+                           "snapshot, use --resume=false");
+        }
+        o->path = STDIN_NAME;
+        return stdin_claim(r);
+    }
+    if (stat->is_dir) {
+        return FAIL(r, "%s is a directory. To restore a data directory, add --from-disk", o->path);
+    }
+    int err = disk->ops->open(disk, o->path, ENV_OPEN_READ, 0, &o->snapshot);
+    if (err != 0) {
+        buf_append_cstr(&r->c->advice, "  For a point in the continuous backup, use --to.\n");
+        return ctl_pki_status(r->c, pki_file_error(disk, "read", o->path, err, &r->c->fail.text));
+    }
+    if (stat->size == 0) {
+        return FAIL(r, "%s is empty or not a regular file. To read a pipe, give - as the file",
+                    o->path);
+    }
+    return 0;
 }
 
 static int source_open(struct restore *r)
 {
     struct manual_restore_options *o = &r->options;
     struct cli_ctx *cli = r->c->cli;
-    struct env_disk *disk = r->env->disk;
-    struct buf *error = &r->c->fail.text;
     struct env_stat stat = {0};
-    int err = 0;
     o->path = cli->arg_count > 0 ? ctl_cstr(r->c, cli->args[0]) : "";
-    o->source = cli_bool(cli, "from-disk") ? RESTORE_FROM_DISK
-                : cli->arg_count > 0       ? RESTORE_FROM_SNAPSHOT
-                                           : RESTORE_FROM_BACKUP;
     o->timeline = (uint32_t)cli_number(cli, "timeline");
-    (void)disk->ops->stat(disk, o->path, &stat);
+    (void)r->env->disk->ops->stat(r->env->disk, o->path, &stat);
     const char *request = ctl_pki_path(r->c, "%s %" PRIu64 " %" PRId64 " %s %" PRIu32, o->path,
                                        stat.size, stat.mtime_ms, flag_of(r, "to"), o->timeline);
     o->request_hash = fnv1a64(request, strlen(request));
-    if (o->source == RESTORE_FROM_BACKUP) {
-        err = backup_cmd_resolve_time(r->env, cli, error);
-        err = err != 0 ? err : backup_target_parse(flag_of(r, "to"), &o->target, error);
-    } else if (o->source == RESTORE_FROM_SNAPSHOT && stat.is_dir) {
-        return FAIL(r, "%s is a directory. To restore a data directory, add --from-disk", o->path);
-    } else if (o->source == RESTORE_FROM_SNAPSHOT &&
-               (err = disk->ops->open(disk, o->path, ENV_OPEN_READ, 0, &o->snapshot)) != 0) {
-        err = pki_file_error(disk, "read", o->path, err, error);
-        buf_append_cstr(&r->c->advice, "  For a point in the continuous backup, use --to.\n");
-    } else if (o->source == RESTORE_FROM_SNAPSHOT && stat.size == 0) {
-        return FAIL(r, "%s is empty or not a regular file. Save the snapshot to a file", o->path);
+    if (cli_bool(cli, "from-disk")) {
+        o->source = RESTORE_FROM_DISK;
+        return 0;
     }
-    return ctl_pki_status(r->c, err != 0 ? err : key_load(r));
+    if (cli->arg_count > 0 && !has_url(cli)) {
+        o->source = RESTORE_FROM_SNAPSHOT;
+        return snapshot_open(r, &stat);
+    }
+    o->source = RESTORE_FROM_BACKUP;
+    return ctl_pki_status(r->c, backup_open(r));
 }
 
 static void options_read(struct restore *r)
@@ -352,33 +567,73 @@ static void options_read(struct restore *r)
     o->member.allows_plaintext = cli_bool(cli, "allow-plaintext");
     o->member.allows_unauthenticated = cli_bool(cli, "allow-unauthenticated");
     o->skips_hash_check = cli_bool(cli, "skip-hash-check");
+    o->drops_leases = cli_bool(cli, "drop-leases");
+    o->only_resumes = cli_bool(cli, "resume");
     o->is_dry_run = cli_bool(cli, "dry-run");
 }
 
 /* ---- the commands ---- */
 
+/* Loads the member's settings, and becomes its user. */
+static int member_enter(struct restore *r)
+{
+    int rc = settings_load(r);
+    if (rc != 0) {
+        return rc;
+    }
+    return privileges_drop(r);
+}
+
+/* Like member_enter, but opens the source and its keys while it still is root. */
+static int member_enter_with_source(struct restore *r)
+{
+    int rc = has_url(r->c->cli) ? other_store_open(r) : 0;
+    if (rc != 0) {
+        return rc;
+    }
+    rc = settings_load(r);
+    if (rc != 0) {
+        return rc;
+    }
+    options_read(r);
+    rc = source_open(r);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = key_load(r);
+    if (rc != 0) {
+        return rc;
+    }
+    r->options.key = r->key;
+    return privileges_drop(r);
+}
+
 int ctl_run_restore(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
     struct restore r;
-    bool cancels = cli_bool(ctx, "cancel"), has_target = cli_is_changed(ctx, "to");
-    if (cancels + has_target + (cli_bool(ctx, "from-disk") || ctx->arg_count > 0) != 1 ||
-        ctx->arg_count > 1 || (ctx->arg_count == 1 && ctx->args[0].len == 0)) {
+    bool cancels = cli_bool(ctx, "cancel"), has_backup = cli_is_changed(ctx, "to") || has_url(ctx);
+    bool has_files = cli_bool(ctx, "from-disk") || (ctx->arg_count > 0 && !has_url(ctx));
+    if (cancels + has_backup + has_files != 1 || ctx->arg_count > 1 ||
+        (ctx->arg_count == 1 && ctx->args[0].len == 0)) {
         return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                         "restore needs exactly one of: a snapshot file, --to TIME|REVISION|latest, "
+                        "a backup URL with or without --to, "
                         "--from-disk with at most one directory, or --cancel");
     }
-    if ((cancels && cli_bool(ctx, "dry-run")) || (!has_target && cli_is_changed(ctx, "timeline"))) {
+    if ((cancels && cli_bool(ctx, "dry-run")) || (!has_backup && cli_is_changed(ctx, "timeline")) ||
+        (!has_url(ctx) && cli_is_changed(ctx, "backup-auth-key-file"))) {
         return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
-                        "--cancel has no --dry-run, and --timeline needs --to");
+                        "--cancel has no --dry-run, --timeline needs --to, and "
+                        "--backup-auth-key-file needs a URL");
     }
     if ((uint64_t)cli_number(ctx, "start-revision") > BACKUP_REV_MAX / 2) {
         return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--start-revision is too high");
     }
     int rc = restore_open(&r, c);
-    options_read(&r);
-    rc = rc != 0 || cancels ? rc : source_open(&r);
-    rc = rc != 0 ? rc : privileges_drop(&r);
+    if (rc == 0) {
+        rc = cancels ? member_enter(&r) : member_enter_with_source(&r);
+    }
     if (rc == 0) {
         rc = ctl_pki_status(
             c, (cancels ? manual_restore_cancel : manual_restore_run)(&r.options, &c->fail.text));
@@ -397,7 +652,7 @@ int ctl_run_rejoin(struct cli_ctx *ctx)
                         "rejoin needs the hexadecimal ID that `cairnctl restore` has printed");
     }
     int rc = restore_open(&r, c);
-    rc = rc != 0 ? rc : privileges_drop(&r);
+    rc = rc != 0 ? rc : member_enter(&r);
     rc = rc != 0 ? rc : ctl_pki_status(c, manual_restore_rejoin(&r.options, id, &c->fail.text));
     restore_close(&r);
     return rc;

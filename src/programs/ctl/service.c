@@ -1,10 +1,18 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/service.h"
 
+#include <ctype.h>
+#include <inttypes.h>
+
+#include "base/gocompat.h"
+#include "cli/compat_mode.h"
 #include "config/sources.h"
 #include "ctl/pki_cmd.h"
 #include "os/os.h"
 #include "utl/settings.h"
+
+#define PRINT_VARIABLES "/usr/bin/env -0"
+#define PRINT_ARGUMENTS "/usr/bin/printf %s\\0"
 
 enum { ARGUMENTS_MAX = 16 };
 
@@ -54,109 +62,348 @@ int ctl_service_file_read(struct ctl *c, const char *path, struct buf *out)
     return ctl_pki_status(c, pki_file_error(disk, "read", path, err, &c->fail.text));
 }
 
-int ctl_service_unit_read(struct ctl *c, struct buf *out)
+int ctl_directory_owner(struct ctl *c, const char *path, struct os_owner *out)
 {
-    static const char *const dirs[] = {"/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib"};
-    int rc = 0;
-    for (size_t i = 0; rc == 0 && out->len == 0 && i < ARRAY_LEN(dirs); i++) {
-        rc = ctl_service_file_read(c, ctl_pki_path(c, "%s/systemd/system/cairn.service", dirs[i]),
-                                   out);
+    int err = os_path_owner(path, out);
+    if (err == ERR_MISMATCH) {
+        return cli_fail(
+            &c->fail, CLI_RC_ERROR,
+            "%s has a symbolic link that does not belong to root, and leads to the files of "
+            "another user. The member's user may be compromised. `namei -l %s` shows the "
+            "link. Remove it, or mount its target; do not change the target's owner",
+            path, path);
     }
-    return rc != 0 || out->len > 0
-               ? rc
-               : cli_fail(&c->fail, CLI_RC_ERROR,
-                          "cairn.service is not installed, or is masked. Install the package cairn "
-                          "first; see docs/get-started/install.md");
-}
-
-/* ---- the environment ---- */
-
-static int drop_ins_read(struct ctl *c, struct buf *out)
-{
-    struct strv names = {0};
-    int rc = 0;
-    (void)!env_list_names(c->env->disk, SERVICE_DROP_IN_DIR, &names);
-    strv_sort(&names);
-    for (size_t i = 0; rc == 0 && i < names.count; i++) {
-        const char *extension = strrchr(names.items[i], '.');
-        if (extension != NULL && strcmp(extension, ".conf") == 0) {
-            buf_append_byte(out, '\n');
-            rc = ctl_service_file_read(
-                c, ctl_pki_path(c, SERVICE_DROP_IN_DIR "/%s", names.items[i]), out);
-        }
-    }
-    strv_deinit(&names);
-    return rc;
-}
-
-/* Appends the value of Environment= as lines of a settings file. */
-static void assignments_append(const char *words, struct buf *out)
-{
-    char host[OS_HOST_NAME_MAX], quote = '\0';
-    os_hostname(host, sizeof(host));
-    for (const char *at = words; *at != '\0'; at++) {
-        if (at[0] == '%' && (at[1] == 'l' || at[1] == 'H')) {
-            buf_append(out, host, strcspn(host, *++at == 'l' ? "." : ""));
-        } else if (*at == quote) {
-            quote = '\0';
-        } else if (quote == '\0' && (*at == '"' || *at == '\'')) {
-            quote = *at;
-        } else {
-            buf_append_byte(out, *at == ' ' && quote == '\0' ? '\n' : (uint8_t)*at);
-        }
-    }
-    buf_append_byte(out, '\n');
-}
-
-static void settings_export(struct ctl *c, struct slice text)
-{
-    for (struct slice name, value; member_settings_next(&text, &name, &value);) {
-        os_setenv(ctl_cstr(c, name), ctl_cstr(c, member_settings_unquote(value)));
-    }
-}
-
-static int on_variable(void *names, const char *name, const char *value)
-{
-    (void)value;
-    if (strncmp(name, "ETCD_", strlen("ETCD_")) == 0 ||
-        strncmp(name, "CAIRN_", strlen("CAIRN_")) == 0) {
-        strv_add(names, slice_cstr(name));
+    if (err != 0) {
+        int rc = cli_fail(&c->fail, CLI_RC_ERROR, "cannot inspect %s: ", path);
+        os_append_errno(&c->fail.text);
+        return rc;
     }
     return 0;
 }
 
-int ctl_service_environment_adopt(struct ctl *c)
+/* ---- asking systemd ---- */
+
+/* Returns the value if `assignment` has the form NAME=VALUE with this name, and otherwise NULL. */
+static const char *value_of(const char *assignment, const char *name)
 {
-    struct buf unit = BUF_INIT, assignments = BUF_INIT, files = BUF_INIT;
-    struct strv own = {0};
-    int rc = ctl_service_unit_read(c, &unit);
-    rc = rc != 0 ? rc : drop_ins_read(c, &unit);
-    for (struct slice rest = buf_slice(&unit), key, value;
-         rc == 0 && member_settings_next(&rest, &key, &value);) {
-        const char *text = ctl_cstr(c, value);
-        if (slice_equal_cstr(key, "Environment")) {
-            assignments_append(text, &assignments);
-        } else if (slice_equal_cstr(key, "EnvironmentFile")) {
-            rc = ctl_service_file_read(c, text + (text[0] == '-'), &files);
-            buf_append_byte(&files, '\n');
+    size_t len = strlen(name);
+    return strncmp(assignment, name, len) == 0 && assignment[len] == '=' ? assignment + len + 1
+                                                                         : NULL;
+}
+
+const char *ctl_service_value(const struct strv *assignments, const char *name)
+{
+    for (size_t i = assignments->count; i-- > 0;) {
+        const char *value = value_of(assignments->items[i], name);
+        if (value != NULL) {
+            return value;
         }
     }
-    (void)os_getenv_each(on_variable, &own);
-    for (size_t i = 0; i < own.count; i++) {
-        os_unsetenv(own.items[i]);
+    return "";
+}
+
+/* Returns true if the program has succeeded. Otherwise `output` has the reason. */
+static bool program_run(const struct strv *words, struct buf *output)
+{
+    char **argv = mem_zalloc((words->count + 1) * sizeof(*argv));
+    struct os_exit status = {0};
+    memcpy(argv, words->items, words->count * sizeof(*argv));
+    int err = os_run(argv, MEMBER_SETTINGS_BYTES_MAX, output, &status);
+    if (err != 0) {
+        os_append_errno(output);
     }
-    settings_export(c, buf_slice(&assignments));
-    settings_export(c, buf_slice(&files)); /* the files take precedence */
-    strv_deinit(&own);
-    buf_wipe(&unit);
-    buf_wipe(&assignments);
-    buf_wipe(&files);
+    mem_free(argv);
+    return err == 0 && status.code == 0 && status.signo == 0;
+}
+
+static bool is_installed(const struct service_unit *u)
+{
+    return strcmp(ctl_service_value(&u->properties, "LoadState"), "loaded") == 0;
+}
+
+bool ctl_service_find(struct service_unit *u)
+{
+    struct strv words = {0};
+    struct buf output = BUF_INIT;
+    strv_split(&words, "systemctl show cairn.service", ' ');
+    if (program_run(&words, &output)) {
+        strv_split(&u->properties, buf_cstr(&output), '\n');
+    }
+    strv_deinit(&words);
+    buf_wipe(&output);
+    return is_installed(u);
+}
+
+void ctl_service_deinit(struct service_unit *u)
+{
+    strv_deinit(&u->properties);
+    strv_deinit(&u->variables);
+}
+
+/* Each of these properties has the form "PATH (ignore_errors=yes)". The files set the environment of
+ * root's processes, so their author could become root. */
+static int file_options_add(struct ctl *c, const struct service_unit *u, struct strv *options)
+{
+    for (size_t i = 0; i < u->properties.count; i++) {
+        const char *file = value_of(u->properties.items[i], "EnvironmentFiles");
+        const char *end = file == NULL ? NULL : strrchr(file, ' ');
+        if (end == NULL) {
+            continue;
+        }
+        const char *path = ctl_cstr(c, slice_make(file, (size_t)(end - file)));
+        struct os_owner owner;
+        if (os_path_owner(path, &owner) != 0 || !owner.is_root_only) {
+            return cli_fail(
+                &c->fail, CLI_RC_ERROR,
+                "cairn.service reads %s, which a user other than root can change. Review "
+                "its content, and let only root write to it and its directories; "
+                "`namei -l %s` shows them",
+                path, path);
+        }
+        const char *prefix = strcmp(end, " (ignore_errors=yes)") == 0 ? "-" : "";
+        strv_add(options,
+                 slice_cstr(ctl_pki_path(c, "--property=EnvironmentFile=%s%s", prefix, path)));
+    }
+    return 0;
+}
+
+/* `systemctl show` quotes for a shell. systemd-run takes the same form, except for two escapes. */
+static void list_option_add(const struct service_unit *u, const char *name, struct strv *options)
+{
+    struct buf option = BUF_INIT;
+    buf_printf(&option, "--property=%s=", name);
+    for (const char *at = ctl_service_value(&u->properties, name); *at != '\0'; at++) {
+        if (at[0] == '\\' && at[1] != '\0') {
+            at++;
+            buf_append_cstr(&option, *at == '$' || *at == '`' ? "" : "\\");
+        }
+        buf_append_byte(&option, (uint8_t)*at);
+    }
+    strv_add(options, buf_slice(&option));
+    buf_deinit(&option);
+}
+
+/* Runs `command` in a transient unit with these options, and appends the strings that it prints,
+ * each ended by a zero byte. They pass through a file, because `systemd-run --pipe` needs D-Bus. */
+static int transient_run(struct ctl *c, const struct strv *options, const char *command,
+                         struct strv *out)
+{
+    struct strv words = {0};
+    struct buf cause = BUF_INIT, text = BUF_INIT;
+    uint64_t nonce;
+    int rc = 0;
+    c->env->rand->ops->fill(c->env->rand, &nonce, sizeof(nonce));
+    const char *file = ctl_pki_path(c, "/run/cairnctl-%" PRIx64, nonce);
+    strv_split(
+        &words,
+        ctl_pki_path(c,
+                     "systemd-run --quiet --collect --description=cairnctl --property=Type=oneshot "
+                     "--property=DefaultDependencies=no --property=UMask=0077 "
+                     "--property=StandardError=journal --property=StandardOutput=file:%s",
+                     file),
+        ' ');
+    for (size_t i = 0; i < options->count; i++) {
+        strv_add(&words, slice_cstr(options->items[i]));
+    }
+    strv_split(&words, command, ' ');
+    if (!program_run(&words, &cause) ||
+        env_read_file(c->env->disk, file, MEMBER_SETTINGS_BYTES_MAX, &text) != 0) {
+        rc = cli_fail(&c->fail, CLI_RC_ERROR,
+                      "systemd-run cannot evaluate the settings of cairn.service. Check that its "
+                      "environment files exist: %s",
+                      ctl_cstr(c, gocompat_trim(buf_slice(&cause))));
+    }
+    (void)c->env->disk->ops->unlink(c->env->disk, file);
+    const char *all = buf_cstr(&text);
+    for (const char *at = all; at < all + text.len; at += strlen(at) + 1) {
+        strv_add(out, slice_cstr(at));
+    }
+    strv_deinit(&words);
+    buf_deinit(&cause);
+    buf_wipe(&text);
     return rc;
+}
+
+int ctl_service_file_variables(struct ctl *c, const struct service_unit *u, struct strv *out)
+{
+    struct strv options = {0};
+    int rc = file_options_add(c, u, &options);
+    if (rc == 0) {
+        rc = transient_run(c, &options, PRINT_VARIABLES, out);
+    }
+    strv_deinit(&options);
+    return rc;
+}
+
+/* ---- the command line of the unit ---- */
+
+/* Returns the variable of a flag, which keeps its spelling. */
+static const char *variable_of_flag(struct ctl *c, const char *word)
+{
+    struct buf name = BUF_INIT;
+    enum flag_id id;
+    for (const char *at = word + strspn(word, "-"); *at != '\0' && *at != '='; at++) {
+        buf_append_byte(&name, *at == '-' ? '_' : (uint8_t)toupper((uint8_t)*at));
+    }
+    const char *variable = ctl_pki_path(c, "CAIRN_%s", buf_cstr(&name));
+    if (!flag_of_variable(variable, &id)) {
+        variable = ctl_pki_path(c, "ETCD_%s", buf_cstr(&name));
+    }
+    buf_deinit(&name);
+    return variable;
+}
+
+/* `f` has parsed `words`. A flag that also parses alone is a boolean. */
+static void flags_to_variables(struct ctl *c, struct flags *f, const struct strv *words,
+                               struct strv *out)
+{
+    struct buf ignored = BUF_INIT;
+    for (size_t i = 1; i < words->count && strcmp(words->items[i], "--") != 0; i++) {
+        const char *variable = variable_of_flag(c, words->items[i]);
+        const char *equals = strchr(words->items[i], '='), *value = "true";
+        if (equals != NULL) {
+            value = equals + 1;
+        } else if (flags_parse(f, &words->items[i], 1, &ignored) != 0) {
+            value = words->items[++i];
+        }
+        if (strcmp(variable, "ETCD_FEATURE_GATES") == 0) { /* repetitions accumulate */
+            value = flag_text(f, FLAG_ID_FEATURE_GATES);
+        }
+        strv_add(out, slice_cstr(ctl_pki_path(c, "%s=%s", variable, value)));
+    }
+    buf_deinit(&ignored);
+}
+
+/* With a configuration file, the server ignores its other flags. */
+static int command_line_apply(struct ctl *c, const struct strv *words, struct strv *variables)
+{
+    struct flags f;
+    struct buf cause = BUF_INIT;
+    int rc = 0;
+    flags_init(&f);
+    f.syntax = compat_pin_find(ctl_service_value(variables, "CAIRN_COMPATIBILITY_VERSION"));
+    if (words->count == 0 || flags_parse(&f, words->items + 1, words->count - 1, &cause) != 0) {
+        rc = cli_fail(&c->fail, CLI_RC_ERROR,
+                      "cannot use the flags in ExecStart of cairn.service: %s. If a value contains "
+                      "a space, move that setting to " MEMBER_SETTINGS_FILE,
+                      buf_cstr(&cause));
+    } else if (flag_is_given(&f, FLAG_ID_CONFIG_FILE)) {
+        strv_add(variables, slice_cstr(ctl_pki_path(c, "ETCD_CONFIG_FILE=%s",
+                                                    flag_text(&f, FLAG_ID_CONFIG_FILE))));
+    } else if (ctl_service_value(variables, "ETCD_CONFIG_FILE")[0] == '\0') {
+        flags_to_variables(c, &f, words, variables);
+    }
+    flags_deinit(&f);
+    buf_deinit(&cause);
+    return rc;
+}
+
+/* The property has the form "{ path=... ; argv[]=WORDS ; ignore_errors=...". It has lost the quotes,
+ * but a value with a space then fails to parse. */
+static int command_line_load(struct ctl *c, struct service_unit *u, const struct strv *options)
+{
+    const char *start = strstr(ctl_service_value(&u->properties, "ExecStart"), "argv[]=");
+    const char *end = start == NULL ? NULL : strstr(start, " ; ignore_errors=");
+    if (end == NULL) {
+        return cli_fail(&c->fail, CLI_RC_ERROR, "systemd shows no ExecStart for cairn.service");
+    }
+    start += strlen("argv[]=");
+    const char *line = ctl_cstr(c, slice_make(start, (size_t)(end - start)));
+    const char *path = ctl_pki_path(c, "/%.*s", (int)strcspn(line, " "), line);
+    const char *program = strrchr(path, '/') + 1;
+    if (strcmp(program, "cairn") != 0 && strcmp(program, "etcd") != 0) {
+        return cli_fail(&c->fail, CLI_RC_ERROR,
+                        "cairn.service runs %s, so the server's settings are unknown. Make its "
+                        "ExecStart run cairn itself",
+                        path + 1);
+    }
+    if (strstr(line, "_DIRECTORY") != NULL) {
+        return cli_fail(&c->fail, CLI_RC_ERROR,
+                        "ExecStart of cairn.service has a variable such as STATE_DIRECTORY, which "
+                        "exists only inside that unit. Replace it with the path");
+    }
+    if (strchr(line, ' ') == NULL) {
+        return 0;
+    }
+    struct strv words = {0};
+    int rc = transient_run(c, options, ctl_pki_path(c, "%s %s", PRINT_ARGUMENTS, line), &words);
+    if (rc == 0) {
+        rc = command_line_apply(c, &words, &u->variables);
+    }
+    strv_deinit(&words);
+    return rc;
+}
+
+int ctl_service_load(struct ctl *c, struct service_unit *u)
+{
+    if (!is_installed(u)) {
+        return cli_fail(&c->fail, CLI_RC_ERROR,
+                        "cairn.service is not installed, or is masked. Install the package cairn "
+                        "first; see docs/get-started/install.md");
+    }
+    if (!ctl_is_root()) {
+        return cli_fail(&c->fail, CLI_RC_ERROR,
+                        "this command reads the settings of cairn.service. Run it as root");
+    }
+    if (strcmp(ctl_service_value(&u->properties, "NeedDaemonReload"), "yes") == 0) {
+        return cli_fail(
+            &c->fail, CLI_RC_ERROR,
+            "the files of cairn.service have changed. Run `systemctl daemon-reload` first");
+    }
+    struct strv options = {0};
+    list_option_add(u, "Environment", &options);
+    list_option_add(u, "PassEnvironment", &options);
+    list_option_add(u, "UnsetEnvironment", &options);
+    int rc = file_options_add(c, u, &options);
+    if (rc == 0) {
+        rc = transient_run(c, &options, PRINT_VARIABLES, &u->variables);
+    }
+    if (rc == 0) {
+        rc = command_line_load(c, u, &options);
+    }
+    strv_deinit(&options);
+    return rc;
+}
+
+/* ---- this process's environment ---- */
+
+static int on_variable(void *names, const char *name, const char *value)
+{
+    (void)value;
+    strv_add(names, slice_cstr(name));
+    return 0;
+}
+
+void ctl_variables_remove(const char *prefix)
+{
+    struct strv names = {0};
+    (void)os_getenv_each(on_variable, &names);
+    for (size_t i = 0; i < names.count; i++) {
+        if (slice_has_prefix(slice_cstr(names.items[i]), slice_cstr(prefix))) {
+            os_unsetenv(names.items[i]);
+        }
+    }
+    strv_deinit(&names);
+}
+
+void ctl_service_environment_adopt(struct ctl *c, const struct service_unit *u)
+{
+    ctl_variables_remove("ETCD_");
+    ctl_variables_remove("CAIRN_");
+    for (size_t i = 0; i < u->variables.count; i++) {
+        const char *assignment = u->variables.items[i], *equals = strchr(assignment, '=');
+        if (equals != NULL && value_of(assignment, "PATH") == NULL) {
+            os_setenv(ctl_cstr(c, slice_make(assignment, (size_t)(equals - assignment))),
+                      equals + 1);
+        }
+    }
 }
 
 int ctl_service_config_build(struct ctl *c, struct flags *f, struct config *out)
 {
     struct buf cause = BUF_INIT;
+    (void)!compat_mode_pin(os_getenv, &f->syntax, &cause); /* the variables report an invalid pin */
+    buf_clear(&cause);
     const char *file = config_file_path(f);
     bool is_loaded = file == NULL ? config_load_environment(f, &cause) < 0
                                   : config_load_file(f, c->env->disk, file, &cause) < 0 &&

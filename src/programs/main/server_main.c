@@ -362,7 +362,7 @@ static void on_hangup(void *arg, int signo)
 {
     struct program *p = arg;
     (void)signo;
-    if (p->signo != 0) {
+    if (p->signo != 0 || p->run.server == NULL) {
         return;
     }
     if (server_tls_is_used(&p->run.tls)) {
@@ -478,7 +478,7 @@ static int restart(char **argv)
 {
     struct buf text = BUF_INIT;
     os_exec_self(argv);
-    buf_append_cstr(&text, "cannot restart with the standby's new data: ");
+    buf_append_cstr(&text, "cannot run the startup again: ");
     os_append_errno(&text);
     buf_append_cstr(&text, ". Start the server again.\n");
     write_and_clear(OS_STDERR, &text);

@@ -319,10 +319,15 @@ static int open_member(void *run, struct buf *error)
     return err != 0 ? err : create(r, error);
 }
 
-static int start_member(struct server_run *r)
+static bool is_stopping(void *run)
+{
+    return ((const struct server_run *)run)->is_stopping;
+}
+
+static struct startup_options startup_options_of(struct server_run *r)
 {
     const struct flags *f = r->flags;
-    const struct startup_options o = {
+    return (struct startup_options){
         .config = &r->config.server.member,
         .peer_urls = &r->config.advertise_peer_urls,
         .wait = os_wait(r->env),
@@ -336,15 +341,64 @@ static int start_member(struct server_run *r)
         .allows_plaintext = flag_bool(f, FLAG_ID_RESTORE_ALLOW_PLAINTEXT),
         .allows_unauthenticated = flag_bool(f, FLAG_ID_RESTORE_ALLOW_UNAUTHENTICATED),
         .repairs = flag_bool(f, FLAG_ID_REPAIR),
-        .has_standby_source = flag_text(f, FLAG_ID_STANDBY_OF)[0] != '\0',
         .open_member = open_member,
         .open_standby = server_standby_open,
         .on_status = server_startup_status,
         .disk_free = os_disk_free,
+        .is_canceled = is_stopping,
         .arg = r,
     };
+}
+
+/* A standby opens no peer port, and takes no part in a restore. */
+static bool awaits_repairs(const struct server_run *r)
+{
+    const struct node_config *member = &r->config.server.member;
+    return member->has_join_list && !member->has_standby_source && !r->is_stopping;
+}
+
+/* Stays up after the failure in r->error. Returns the exit status. */
+static int repair_await(struct server_run *r, enum startup_retry retry)
+{
+    const struct startup_options o = startup_options_of(r);
+    const struct driver_config *member = &o.config->driver;
+    struct buf reason = BUF_INIT;
+    buf_printf(&reason, "the data of member %s is unusable: %s. With --join, ", member->name,
+               buf_cstr(&r->error));
+    startup_error_advise_join(member->data_dir, member->wal_dir, &reason);
     buf_clear(&r->error);
-    if (startup_run(&o, &r->startup, &r->error) != 0) {
+    server_tls_watch_join(&r->renewal);
+    (void)start_renewal(r);
+    os_loop_run_for(r->env, 1); /* the event loop closes the member's listeners */
+    int err = startup_repair_await(&o, buf_cstr(&reason), retry, &r->error);
+    server_tls_watch_join(&r->renewal);
+    buf_deinit(&reason);
+    if (err != 0 && !r->is_stopping) {
+        return start_failed(r, buf_cstr(&r->error));
+    }
+    r->must_restart = true;
+    return 0;
+}
+
+static enum startup_retry retry_after(const struct server_run *r, int err)
+{
+    if (err == ERR_IO) {
+        return STARTUP_RETRY_LATER;
+    }
+    return err == ERR_DATABASE && flag_bool(r->flags, FLAG_ID_REPAIR) ? STARTUP_RETRY_WITH_PEER
+                                                                      : STARTUP_RETRY_AFTER_CHANGE;
+}
+
+static int start_member(struct server_run *r)
+{
+    const struct startup_options o = startup_options_of(r);
+    buf_clear(&r->error);
+    int err = startup_run(&o, &r->startup, &r->error);
+    bool has_data = r->startup.has_data || r->is_initialized;
+    if ((startup_is_data_error(err) || err == ERR_IO) && has_data && awaits_repairs(r)) {
+        return repair_await(r, retry_after(r, err));
+    }
+    if (err != 0) {
         return bootstrap_failed(r, buf_cstr(&r->error));
     }
     config_log_serving(&r->config, server_member_id(r->server), server_quota_bytes(r->server));
@@ -387,6 +441,8 @@ int server_run(struct server_run *r)
     os_loop_run(r->env);
     r->must_restart = server_must_restart(r->server);
     bool is_removed = server_is_removed(r->server);
+    buf_clear(&r->error);
+    int failure = server_failure(r->server, &r->error);
     server_destroy(r->server);
     r->server = NULL;
     if (is_removed && r->config.server.member.has_join_list) {
@@ -395,13 +451,19 @@ int server_run(struct server_run *r)
     }
     standby_close(r->config.server.standby);
     config_log_closing(&r->config, "closed etcd server");
+    if (startup_is_data_error(failure) && !r->must_restart && !is_removed && awaits_repairs(r)) {
+        return repair_await(r, STARTUP_RETRY_LATER);
+    }
     return r->rc;
 }
 
 void server_run_stop(struct server_run *r)
 {
-    config_log_closing(&r->config, "closing etcd server");
-    server_stop(r->server);
+    r->is_stopping = true;
+    if (r->server != NULL) {
+        config_log_closing(&r->config, "closing etcd server");
+        server_stop(r->server);
+    }
 }
 
 void server_run_init(struct server_run *r, struct env *env, struct flags *flags)

@@ -41,7 +41,7 @@ struct server_run {
     struct server_tls tls;
     struct server_tls_watch renewal; /* of --pki-dir, until the member opens */
     bool is_initialized;             /* the machine had data when the process began */
-    struct server *server;
+    struct server *server;           /* NULL while no member is open */
     bool must_restart; /* the caller must execute the program again (server_must_restart) */
 
     /* Private. */
@@ -49,6 +49,7 @@ struct server_run {
     struct startup_result startup;
     struct cluster_query_result queried;
     struct client_tls standby_tls;
+    bool is_stopping;
     int rc;
 };
 

@@ -42,7 +42,7 @@ static void stop_signals_defer(void)
     os_signal_block(SIGINT, true);
 }
 
-static void on_standby_switched(void *arg)
+static void restart(void *arg)
 {
     struct server *s = arg;
     s->must_restart = true;
@@ -55,7 +55,7 @@ static void on_serving(void *arg)
     struct server *s = arg;
     status_notify_serving(&s->status);
     if (s->config.standby != NULL) {
-        standby_start(s->config.standby, s->member, on_standby_switched, s);
+        standby_start(s->config.standby, s->member, restart, s);
     }
     s->config.on_ready(s->arg);
 }
@@ -126,7 +126,16 @@ static void on_removed(void *arg)
     stop_signals_defer();
 }
 
+static void on_fatal(void *arg, int err, const char *text)
+{
+    struct server *s = arg;
+    s->failure_err = err;
+    buf_append_cstr(&s->failure, text);
+}
+
 static const struct node_events events = {
+    .on_marked = restart,
+    .on_fatal = on_fatal,
     .on_serving = on_serving,
     .on_ended = on_ended,
     .on_removed = on_removed,
@@ -277,6 +286,12 @@ bool server_must_restart(const struct server *s)
     return s->must_restart;
 }
 
+int server_failure(const struct server *s, struct buf *error)
+{
+    buf_append_slice(error, buf_slice(&s->failure));
+    return s->failure_err;
+}
+
 bool server_is_removed(const struct server *s)
 {
     return s->is_removed;
@@ -330,6 +345,7 @@ void server_destroy(struct server *s)
 {
     node_close(s->member);
     tracer_destroy(s->tracing);
+    buf_deinit(&s->failure);
     audit_close(&s->audit);
     mem_free(s);
 }

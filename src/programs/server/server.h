@@ -26,8 +26,10 @@ MUST_USE int server_create(const struct server_config *config, void (*on_end)(vo
                            void *arg, struct server **out, struct buf *error);
 /* Starts a graceful shutdown; on_end follows. */
 void server_stop(struct server *s);
-/* Returns true if the server stopped itself to complete a standby's reseed or promotion. */
+/* Returns true if the server stopped itself for a restore, or for a standby's reseed or promotion. */
 bool server_must_restart(const struct server *s);
+/* Returns the fatal error that has stopped the member, or 0, and appends its text. */
+int server_failure(const struct server *s, struct buf *error);
 /* Returns true if the server stopped because its member was removed from the cluster. */
 bool server_is_removed(const struct server *s);
 /* Handles SIGHUP: reloads the TLS files and reopens the audit log. */

@@ -69,6 +69,14 @@ static void permission_denied(const struct startup_error *f, struct buf *problem
     buf_append_cstr(problem, "user ");
     os_user_name(problem);
     buf_printf(problem, " has no permission to access %s", path);
+    struct os_owner owner;
+    if (os_path_owner(path, &owner) == ERR_MISMATCH) {
+        buf_printf(next,
+                   "`namei -l %s` shows a symbolic link to the files of another user. Remove "
+                   "it; do not change the owner of its target",
+                   path);
+        return;
+    }
     buf_printf(next,
                "`namei -l %s` shows the permissions. If the owner is wrong, run as root: chown %s",
                path, path == f->facts.subject ? "" : "-R ");
@@ -171,15 +179,21 @@ static void too_many_learners(const struct startup_error *f, struct buf *problem
 }
 
 /* The files are never moved automatically, because a wrong --wal-dir looks the same. */
+void startup_error_advise_join(const char *data_dir, const char *wal_dir, struct buf *out)
+{
+    buf_printf(out,
+               "check the disk (`dmesg`), the mounts and --wal-dir. If the data is corrupt and the "
+               "other members have a quorum, move %s%s%s aside (in Kubernetes, delete the volume "
+               "claim and the pod); the member then replaces itself. Otherwise run `cairnctl "
+               "restore`; see "
+               "docs/how-to/disaster-recovery.md#if-the-surviving-disk-is-corrupt",
+               data_dir, wal_dir[0] != 0 ? " and " : "", wal_dir);
+}
+
 static void unusable_with_join(const struct startup_error *f, struct buf *problem, struct buf *next)
 {
     buf_printf(problem, "the data of member %s is unusable", f->name);
-    buf_printf(next,
-               "check the disk (`dmesg`), the mounts and --wal-dir. If the data is corrupt and the "
-               "other members have a quorum, move %s%s%s aside (in Kubernetes, delete the volume "
-               "claim); the member then replaces itself at its next start. Otherwise see "
-               "docs/how-to/disaster-recovery.md#if-the-surviving-disk-is-corrupt",
-               f->data_dir, f->wal_dir[0] != 0 ? " and " : "", f->wal_dir);
+    startup_error_advise_join(f->data_dir, f->wal_dir, next);
 }
 
 /* The membership is stored in the unusable database, so the advice covers both cases. */

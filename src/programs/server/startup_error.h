@@ -34,5 +34,7 @@ struct startup_error {
 /* Appends the explanation to `problem` and the next step to `next`; both must be empty. Appends nothing for an unknown
  * error. */
 void startup_error_explain(const struct startup_error *f, struct buf *problem, struct buf *next);
+/* Appends the next steps for a member with --join whose data is unusable. `wal_dir` may be "". */
+void startup_error_advise_join(const char *data_dir, const char *wal_dir, struct buf *out);
 
 #endif

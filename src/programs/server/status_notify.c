@@ -58,6 +58,15 @@ static void on_watchdog_timer(struct env_timer *timer)
     s->env->exec->ops->timer_start(s->env->exec, timer, s->watchdog_interval_ms);
 }
 
+/* Source: WATCHDOG_USEC= in sd_notify(3). "0" turns the watchdog off. */
+static void watchdog_set(const char *timeout_us)
+{
+    struct buf state = BUF_INIT;
+    buf_printf(&state, "WATCHDOG_USEC=%s", timeout_us);
+    (void)!os_sd_notify(buf_cstr(&state));
+    buf_deinit(&state);
+}
+
 /* The first WATCHDOG=1 arms the watchdog, and the startup may block the event loop for minutes. */
 static void ready_notify(struct status_notify *s)
 {
@@ -69,6 +78,7 @@ static void ready_notify(struct status_notify *s)
     const char *text = os_getenv("WATCHDOG_USEC");
     uint64_t timeout_ms = text == NULL ? 0 : strtoull(text, NULL, 10) / 1000;
     if (timeout_ms > 0) {
+        watchdog_set(text);
         s->watchdog_interval_ms = u64_max(timeout_ms / WATCHDOG_PINGS_PER_TIMEOUT, 1);
         s->watchdog_timer.fire = on_watchdog_timer;
         on_watchdog_timer(&s->watchdog_timer);
@@ -198,6 +208,9 @@ void status_notify_stop(struct status_notify *s)
         s->env->exec->ops->timer_stop(s->env->exec, &s->timer);
         s->env->exec->ops->timer_stop(s->env->exec, &s->watchdog_timer);
         buf_deinit(&s->status);
+    }
+    if (s->watchdog_interval_ms > 0) {
+        watchdog_set("0"); /* the process may run the startup again, and wait there for hours */
     }
     s->env = NULL;
 }

@@ -117,6 +117,7 @@ static void member_key_find(struct env_disk *disk, struct buf *out)
 {
     struct buf settings = BUF_INIT, dir = BUF_INIT;
     if (env_read_file(disk, MEMBER_SETTINGS_FILE, MEMBER_SETTINGS_BYTES_MAX, &settings) == 0) {
+        member_settings_unfold(&settings);
         buf_append_slice(out,
                          member_settings_find(buf_slice(&settings), "CAIRN_BACKUP_AUTH_KEY_FILE"));
         buf_append_slice(&dir, member_settings_find(buf_slice(&settings), "CAIRN_PKI_DIR"));

@@ -3,7 +3,21 @@
 
 #include "base/gocompat.h"
 
-bool member_settings_next(struct slice *text, struct slice *out_name, struct slice *out_value)
+void member_settings_unfold(struct buf *text)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < text->len; i++) {
+        if (text->data[i] == '\\' && i + 1 < text->len && text->data[i + 1] == '\n') {
+            i++;
+        } else {
+            text->data[kept++] = text->data[i];
+        }
+    }
+    text->len = kept;
+}
+
+/* Consumes *text up to its next assignment, whose parts borrow from it. Returns false at the end. */
+static bool assignment_next(struct slice *text, struct slice *out_name, struct slice *out_value)
 {
     while (text->len > 0) {
         const uint8_t *end = memchr(text->data, '\n', text->len);
@@ -21,7 +35,7 @@ bool member_settings_next(struct slice *text, struct slice *out_name, struct sli
     return false;
 }
 
-struct slice member_settings_unquote(struct slice v)
+static struct slice unquote(struct slice v)
 {
     bool is_quoted = v.len >= 2 && (v.data[0] == '"' || v.data[0] == '\'');
     return is_quoted ? slice_make(v.data + 1, v.len - 2) : v;
@@ -30,8 +44,8 @@ struct slice member_settings_unquote(struct slice v)
 struct slice member_settings_find(struct slice text, const char *variable)
 {
     struct slice found = SLICE_NULL;
-    for (struct slice name, value; member_settings_next(&text, &name, &value);) {
+    for (struct slice name, value; assignment_next(&text, &name, &value);) {
         found = slice_equal_cstr(name, variable) ? value : found;
     }
-    return member_settings_unquote(found);
+    return unquote(found);
 }

@@ -41,6 +41,7 @@ struct lessor {
     struct map by_id;
     struct list all; /* in order of creation */
     size_t count;
+    size_t key_total;         /* attached to any lease */
     struct lease_time *times; /* `count` elements; a dense array for lessor_times() */
     size_t times_cap;
     struct heap by_expiry; /* keyed by expiry, or by the next revocation retry */
@@ -439,6 +440,7 @@ int lessor_remove(struct lessor *l, int64_t id)
     uint8_t key[SCHEMA_LEASE_KEY_BYTES];
     row_key(id, key);
     backend_delete(l->opts.backend, l->opts.bucket_lease, slice_make(key, sizeof(key)));
+    l->key_total -= lease->keys.count;
     lease_keys_deinit(&lease->keys);
     mem_free(lease);
     return 0;
@@ -486,7 +488,9 @@ bool lessor_attach(struct lessor *l, int64_t id, struct slice key)
     if (lease == NULL) {
         return false;
     }
+    size_t before = lease->keys.count;
     lease_keys_add(&lease->keys, key);
+    l->key_total += lease->keys.count - before;
     return true;
 }
 
@@ -494,7 +498,7 @@ void lessor_detach(struct lessor *l, int64_t id, struct slice key)
 {
     struct lease *lease = lease_find(l, id);
     if (lease != NULL) {
-        (void)lease_keys_remove(&lease->keys, key);
+        l->key_total -= lease_keys_remove(&lease->keys, key);
     }
 }
 
@@ -543,6 +547,11 @@ int lessor_info(const struct lessor *l, int64_t id, uint64_t now_ms, struct leas
 size_t lessor_count(const struct lessor *l)
 {
     return l->count;
+}
+
+size_t lessor_key_total(const struct lessor *l)
+{
+    return l->key_total;
 }
 
 void lessor_times(const struct lessor *l, struct lease_time *out)

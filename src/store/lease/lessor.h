@@ -156,6 +156,8 @@ MUST_USE int lessor_info(const struct lessor *l, int64_t id, uint64_t now_ms,
                          struct lease_info *out);
 /* Returns the number of leases. */
 size_t lessor_count(const struct lessor *l);
+/* Returns the number of keys that have a lease. */
+size_t lessor_key_total(const struct lessor *l);
 
 enum { LEASE_TTL_BUCKETS = 24 /* upper bounds 1, 2, 4, ... s, plus an overflow bucket */ };
 /* Histogram of the TTLs granted by lessor_grant(). */

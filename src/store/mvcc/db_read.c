@@ -280,6 +280,19 @@ int mvcc_hash_all(struct bolt_tx *tx, uint32_t *out)
     return err;
 }
 
+static int file_index_build(struct bolt_tx *tx, struct keyindex *x, int64_t *last_main)
+{
+    struct mvcc_tx_source *src;
+    int err = mvcc_tx_source_open(tx, &src);
+    if (err != 0) {
+        return err;
+    }
+    struct mvcc_source records = mvcc_tx_source_of(src);
+    err = rebuild_from(x, &records, false, last_main);
+    mvcc_tx_source_close(src);
+    return err;
+}
+
 int mvcc_file_status(struct bolt_tx *tx, struct mvcc_file_status *out)
 {
     struct db_hasher w = {.tx = tx};
@@ -287,24 +300,48 @@ int mvcc_file_status(struct bolt_tx *tx, struct mvcc_file_status *out)
     if (err != 0) {
         return err;
     }
-    struct mvcc_tx_source *src;
-    err = mvcc_tx_source_open(tx, &src);
-    if (err != 0) {
-        return err;
-    }
-    struct mvcc_source records = mvcc_tx_source_of(src);
     struct keyindex x;
     keyindex_init(&x);
     int64_t last_main = 0;
-    err = rebuild_from(&x, &records, false, &last_main);
+    err = file_index_build(tx, &x, &last_main);
     if (err == 0) {
         struct keystate ignored;
         *out = (struct mvcc_file_status){w.crc, last_main, x.tree.live.count, w.pairs,
                                          keyindex_get(&x, SLICE_LIT(""), last_main, &ignored)};
     }
     keyindex_deinit(&x);
-    mvcc_tx_source_close(src);
     return err;
+}
+
+int mvcc_file_each_key(struct bolt_tx *tx, int (*visit)(void *arg, const struct wire_kv *kv),
+                       void *arg)
+{
+    struct mvcc_tx_source *src;
+    int err = mvcc_tx_source_open(tx, &src);
+    if (err != 0) {
+        return err;
+    }
+    const struct mvcc_source records = mvcc_tx_source_of(src);
+    struct slice name, value;
+    struct keyindex x;
+    int64_t last_main = 0;
+    keyindex_init(&x);
+    err = file_index_build(tx, &x, &last_main);
+    while (err == 0 && (err = records.next(records.arg, &name, &value)) == 0) {
+        struct backend_rev rev;
+        struct wire_kv kv;
+        struct keystate current;
+        if (backend_rev_decode(name, &rev) != 0 || wire_kv_decode(value, &kv) != 0) {
+            err = ERR_MALFORMED;
+        } else if (kv.key.len > 0 && /* the record of a revision bump has no key */
+                   keyindex_get(&x, kv.key, last_main, &current) && current.main == rev.main &&
+                   current.sub == rev.sub) {
+            err = visit(arg, &kv);
+        }
+    }
+    keyindex_deinit(&x);
+    mvcc_tx_source_close(src);
+    return err == ERR_END ? 0 : err;
 }
 
 /* ---- digests ---- */

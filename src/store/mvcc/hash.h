@@ -106,4 +106,11 @@ struct mvcc_file_status {
  * ERR_MALFORMED for an invalid record. */
 MUST_USE int mvcc_file_status(struct bolt_tx *tx, struct mvcc_file_status *out);
 
+struct wire_kv;
+/* Calls `visit` with the current version of each key of a file, in the order of their revisions.
+ * `kv` is valid during the call. Reads all records twice, and holds their index in memory.
+ * Returns 0, the first nonzero result of `visit`, or an error of mvcc_file_status. */
+MUST_USE int mvcc_file_each_key(struct bolt_tx *tx,
+                                int (*visit)(void *arg, const struct wire_kv *kv), void *arg);
+
 #endif

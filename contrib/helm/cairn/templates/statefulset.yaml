@@ -2,7 +2,7 @@
 {{- $scheme := include "cairn.scheme" . }}
 {{- $mode := .Values.tls.mode }}
 
-{{- $env := dict "CAIRN_JOIN" (include "cairn.join" .) "ETCD_DATA_DIR" (printf "/var/lib/cairn/%d" (int .Values.storage.generation)) }}
+{{- $env := dict "ETCD_NAME" "$(POD_NAME)" "CAIRN_JOIN" (include "cairn.join" .) "ETCD_DATA_DIR" (printf "/var/lib/cairn/%d" (int .Values.storage.generation)) }}
 {{- $_ := set $env "ETCD_LISTEN_METRICS_URLS" "http://0.0.0.0:2381" }}
 {{- if eq $mode "none" }}
 {{- $_ = set $env "CAIRN_PEER_ALLOW_INSECURE_EXTENSIONS" "true" }}
@@ -87,7 +87,7 @@ spec:
       containers:
         - name: cairn
           {{- include "cairn.container" . | nindent 10 }}
-          args: [--name=$(POD_NAME)]
+          command: [/usr/bin/cairn] {{- /* no flags, because `cairnctl restore` sees only the environment */}}
           env:
             - name: POD_NAME
               valueFrom:

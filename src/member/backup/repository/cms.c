@@ -296,28 +296,33 @@ static EVP_PKEY *key_parse(const char *file, struct slice pem, struct buf *error
     return key;
 }
 
+int cms_key_parse(const char *name, struct slice pem, struct cms_key **out, struct buf *error)
+{
+    EVP_PKEY *key = key_parse(name, pem, error);
+    if (key == NULL) {
+        return ERR_INVALID;
+    }
+    struct cms_key *k = mem_zalloc(sizeof(*k));
+    k->key = key;
+    k->file = mem_strdup(name);
+    *out = k;
+    return 0;
+}
+
 int cms_key_load(struct env_disk *disk, const char *file, struct cms_key **out, struct buf *error)
 {
     struct buf pem = BUF_INIT;
     struct env_stat st;
     int err = file_read(disk, file, &pem, error);
-    EVP_PKEY *key = err == 0 ? key_parse(file, buf_slice(&pem), error) : NULL;
-    if (pem.len > 0) {
-        OPENSSL_cleanse(pem.data, pem.len);
+    if (err == 0) {
+        err = cms_key_parse(file, buf_slice(&pem), out, error);
     }
-    buf_deinit(&pem);
-    if (key == NULL) {
-        return err != 0 ? err : ERR_INVALID;
-    }
-    if (disk->ops->stat(disk, file, &st) == 0 && (st.mode & MODE_OTHERS) != 0) {
+    buf_wipe(&pem);
+    if (err == 0 && disk->ops->stat(disk, file, &st) == 0 && (st.mode & MODE_OTHERS) != 0) {
         log_warn("other local users can read the backup decryption key; run chmod 600 on it",
                  LOG_STR("file", file));
     }
-    struct cms_key *k = mem_zalloc(sizeof(*k));
-    k->key = key;
-    k->file = mem_strdup(file);
-    *out = k;
-    return 0;
+    return err;
 }
 
 /* ---- parsing ---- */

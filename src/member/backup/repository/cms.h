@@ -57,6 +57,9 @@ void cms_checksum_update(struct rcbuf *object);
 
 /* A private key that decrypts backup objects. */
 struct cms_key;
+/* Like cms_key_load, for a key in memory. Messages call it `name`. Returns 0 or ERR_INVALID. */
+MUST_USE int cms_key_parse(const char *name, struct slice pem, struct cms_key **out,
+                           struct buf *error);
 /* Loads a private key in PEM without a passphrase. Free *out with cms_key_free. Errors:
  * ERR_INVALID, ERR_TOO_LARGE (the file exceeds 1 MiB), or the disk's. */
 MUST_USE int cms_key_load(struct env_disk *disk, const char *file, struct cms_key **out,

@@ -9,9 +9,11 @@
 #include "env/data_dir.h"
 
 #define MARKER_FILE DATA_DIR_RESTORE_PREFIX "marker"
+#define POINT_FILE DATA_DIR_RESTORE_PREFIX "point"
 #define LOCK_FILE DATA_DIR_RESTORE_PREFIX "lock"
 
 enum { DIR_MODE = 0700, FILE_MODE = 0600, FILE_BYTES_MAX = 16 << 10, REVISION_BITS = 53 };
+enum { TIME_BITS = 37 };
 
 /* ---- the text ---- */
 
@@ -66,6 +68,20 @@ int restore_markers_decode(struct slice text, struct restore_markers *out)
     }
     *out = list;
     return 0;
+}
+
+int restore_point_decode(struct slice text, struct restore_point *out)
+{
+    uint64_t *numbers[] = {&out->cluster_id, &out->request_hash, &out->revision, &out->drops_leases,
+                           &out->time_s,     &out->timeline,     &out->target_s};
+    for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
+        if (text.len == 0 || hex_parse(field_take(&text, ' '), numbers[i]) != 0) {
+            return ERR_MALFORMED;
+        }
+    }
+    bool is_valid = out->revision >> REVISION_BITS == 0 && out->timeline <= UINT32_MAX &&
+                    (out->time_s | out->target_s) >> TIME_BITS == 0;
+    return is_valid ? 0 : ERR_MALFORMED;
 }
 
 /* ---- the list ---- */
@@ -155,20 +171,69 @@ int restore_markers_load(const struct restore_staging *dirs, struct restore_mark
     return err;
 }
 
-int restore_markers_save(const struct restore_staging *dirs, const struct restore_markers *list,
-                         struct buf *error)
+/* An empty text removes the file. */
+static int file_save(const struct restore_staging *dirs, const char *name, struct slice text,
+                     struct buf *error)
 {
-    char *path = env_path_join(dirs->data_dir, MARKER_FILE);
-    struct buf text = BUF_INIT;
-    restore_markers_encode(list, &text);
-    int err = text.len > 0 ? env_write_file(dirs->disk, path, buf_slice(&text), FILE_MODE)
+    char *path = env_path_join(dirs->data_dir, name);
+    int err = text.len > 0 ? env_write_file(dirs->disk, path, text, FILE_MODE)
                            : env_remove_all(dirs->disk, path);
     if (err != 0) {
         buf_printf(error, "cannot write %s: ", path);
         env_disk_error(dirs->disk, error);
     }
+    mem_free(path);
+    return err;
+}
+
+int restore_markers_save(const struct restore_staging *dirs, const struct restore_markers *list,
+                         struct buf *error)
+{
+    struct buf text = BUF_INIT;
+    restore_markers_encode(list, &text);
+    int err = file_save(dirs, MARKER_FILE, buf_slice(&text), error);
+    buf_deinit(&text);
+    if (err != 0 || restore_markers_current(list).cluster_id != 0) {
+        return err;
+    }
+    return file_save(dirs, POINT_FILE, SLICE_NULL, error);
+}
+
+int restore_point_load(const struct restore_staging *dirs, uint64_t cluster_id,
+                       struct restore_point *out, struct buf *error)
+{
+    char *path = env_path_join(dirs->data_dir, POINT_FILE);
+    struct buf text = BUF_INIT;
+    int err =
+        cluster_id == 0 ? ERR_NOT_FOUND : env_read_file(dirs->disk, path, FILE_BYTES_MAX, &text);
+    if (err == 0) {
+        err = restore_point_decode(buf_slice(&text), out);
+    }
+    if (err == ERR_NOT_FOUND || (err == 0 && out->cluster_id != cluster_id)) {
+        *out = (struct restore_point){0};
+        err = 0;
+    } else if (err != 0) {
+        buf_printf(error,
+                   "cannot read the confirmed recovery point in %s: %s. Remove that file, and give "
+                   "--to a revision or an absolute time",
+                   path, err_text(err));
+    }
     buf_deinit(&text);
     mem_free(path);
+    return err;
+}
+
+int restore_point_save(const struct restore_staging *dirs, const struct restore_point *p,
+                       struct buf *error)
+{
+    const uint64_t numbers[] = {p->cluster_id, p->request_hash, p->revision, p->drops_leases,
+                                p->time_s,     p->timeline,     p->target_s};
+    struct buf text = BUF_INIT;
+    for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
+        buf_printf(&text, "%" PRIx64 " ", numbers[i]);
+    }
+    int err = file_save(dirs, POINT_FILE, buf_slice(&text), error);
+    buf_deinit(&text);
     return err;
 }
 
@@ -188,7 +253,8 @@ int restore_markers_lock(const struct restore_staging *dirs, struct env_file **o
     }
     if (err == ERR_LOCKED) {
         buf_append_cstr(error, "`cairnctl restore` or `rejoin` is already running on this machine. "
-                               "Wait for it, or end it with Ctrl-C");
+                               "Wait for it, or end it with Ctrl-C. In a pod, it outlives `kubectl "
+                               "exec`; deleting the pod ends it");
     } else if (err != 0) {
         buf_printf(error, "cannot create %s: ", path);
         env_disk_error(disk, error);

@@ -9,6 +9,9 @@
  * Each entry is the numbers of struct restore_marker in hex and the name, separated by spaces and
  * ended by a semicolon. Machines publish the same text at /cairn/restore.
  *
+ * A coordinator also has the file restore.point, with the numbers of struct restore_point in the
+ * same form. It is separate, because version 0.4.0 rejects a marker with more fields.
+ *
  * Invariant: the command and the server change the file only while they hold restore.lock.
  *
  * Thread: any; functions that take `dirs` block on the disk, and append a message to `error`.
@@ -39,6 +42,27 @@ struct restore_markers {
     struct restore_marker items[RESTORE_MARKERS_MAX];
     size_t count;
 };
+
+/* The recovery point that the administrator has confirmed. */
+struct restore_point {
+    uint64_t cluster_id;   /* of the marker; 0: there is no point */
+    uint64_t request_hash; /* of the arguments that have selected it */
+    uint64_t revision;     /* 0: not known before the fence */
+    uint64_t drops_leases; /* 0 or 1 */
+    /* The rest is 0 unless the source is a backup. */
+    uint64_t time_s;
+    uint64_t timeline;
+    uint64_t target_s; /* the requested time, if any */
+};
+
+/* Parses the file restore.point. Returns 0 or ERR_MALFORMED. */
+MUST_USE int restore_point_decode(struct slice text, struct restore_point *out);
+/* Reads the point of the restore `cluster_id`. Zeroes *out if there is none. */
+MUST_USE int restore_point_load(const struct restore_staging *dirs, uint64_t cluster_id,
+                                struct restore_point *out, struct buf *error);
+/* Replaces the point durably. restore_markers_save removes it when no marker is in force. */
+MUST_USE int restore_point_save(const struct restore_staging *dirs, const struct restore_point *p,
+                                struct buf *error);
 
 /* Appends the list as one line, without a line break. */
 void restore_markers_encode(const struct restore_markers *list, struct buf *out);

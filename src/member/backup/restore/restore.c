@@ -128,14 +128,23 @@ struct copy {
     uint8_t got[SHA256_BYTES];
 };
 
+static int copy_create(struct copy *c, const char *path)
+{
+    struct env_disk *disk = c->r->conf->disk;
+    int err = disk->ops->open(disk, path,
+                              ENV_OPEN_READ | ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL |
+                                  ENV_OPEN_BACKGROUND,
+                              DB_MODE, &c->to);
+    return err == 0 ? 0 : fail_os(c->r, err, "open", path);
+}
+
 static int copy_open(struct copy *c)
 {
     struct restore *r = c->r;
     struct env_disk *disk = r->conf->disk;
     uint64_t size;
     size_t n;
-    int err =
-        c->from != NULL ? 0 : disk->ops->open(disk, r->conf->file, ENV_OPEN_READ, 0, &c->from);
+    int err = disk->ops->open(disk, r->conf->file, ENV_OPEN_READ, 0, &c->from);
     if (err != 0) {
         return fail_os(r, err, "open", r->conf->file);
     }
@@ -156,11 +165,7 @@ static int copy_open(struct copy *c)
     if (err != 0) {
         return err;
     }
-    err = disk->ops->open(disk, r->dir.tmp_db_path,
-                          ENV_OPEN_READ | ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL |
-                              ENV_OPEN_BACKGROUND,
-                          DB_MODE, &c->to);
-    return err == 0 ? 0 : fail_os(r, err, "open", r->dir.tmp_db_path);
+    return copy_create(c, r->dir.tmp_db_path);
 }
 
 static int copy_bytes(struct copy *c)
@@ -216,10 +221,9 @@ static int copy_check(struct copy *c)
     return ERR_CHECKSUM;
 }
 
-/* `from` is conf->file if the caller has opened it, and otherwise NULL. */
-static int copy_db(struct restore *r, struct env_file *from)
+static int copy_db(struct restore *r)
 {
-    struct copy c = {.r = r, .from = from};
+    struct copy c = {.r = r};
     int err = copy_open(&c);
     err = err != 0 ? err : copy_bytes(&c);
     err = err != 0 ? err : copy_check(&c);
@@ -227,7 +231,7 @@ static int copy_db(struct restore *r, struct env_file *from)
         err = c.to->ops->sync(c.to);
         err = err == 0 ? 0 : fail_os(r, err, "fsync", r->dir.tmp_db_path);
     }
-    if (c.from != from) {
+    if (c.from != NULL) {
         c.from->ops->close(c.from);
     }
     if (c.to != NULL) {
@@ -245,18 +249,64 @@ static int move_or_copy_db(struct restore *r)
             return err;
         }
     }
-    return copy_db(r, NULL);
+    return copy_db(r);
 }
 
-int restore_snapshot_copy(struct restore_conf conf, struct env_file *from, const char *to,
-                          struct buf *error)
+/* The size is unknown, but a database is a number of whole sectors. What remains is the hash. */
+static int copy_stream(struct copy *c, restore_read_fn *read, void *arg, const char *to)
 {
-    struct restore r = {.conf = &conf,
-                        .error = error,
-                        .dir = {.append_errno = conf.append_errno, .tmp_db_path = mem_strdup(to)}};
-    conf.moves_file = true; /* no data directory is reserved */
-    int err = copy_db(&r, from);
-    mem_free(r.dir.tmp_db_path);
+    struct sha256 *sha = sha256_create();
+    struct buf pending = BUF_INIT;
+    size_t rest = 0;
+    int err;
+    while ((err = read(arg, &pending, c->r->error)) == 0 && pending.len > rest) {
+        rest = pending.len % SECTOR_BYTES;
+        const struct slice sectors = slice_make(pending.data, pending.len - rest);
+        if (sectors.len == 0) {
+            continue;
+        }
+        err = c->to->ops->write_at(c->to, &sectors, 1, c->size);
+        if (err != 0) {
+            err = fail_os(c->r, err, "write", to);
+            break;
+        }
+        sha256_update(sha, sectors.data, sectors.len);
+        c->size += sectors.len;
+        memmove(pending.data, pending.data + sectors.len, rest);
+        pending.len = rest;
+    }
+    c->has_hash = pending.len == SHA256_BYTES;
+    if (c->has_hash) {
+        memcpy(c->want, pending.data, SHA256_BYTES);
+    }
+    sha256_finish(sha, c->got);
+    buf_deinit(&pending);
+    return err;
+}
+
+int restore_snapshot_copy(const struct restore_conf *conf, restore_read_fn *read, void *arg,
+                          const char *to, struct buf *error)
+{
+    struct restore r = {.conf = conf, .error = error, .dir.append_errno = conf->append_errno};
+    struct copy c = {.r = &r};
+    int err = copy_create(&c, to);
+    if (err != 0) {
+        return err;
+    }
+    err = copy_stream(&c, read, arg, to);
+    if (err != 0) {
+        goto out;
+    }
+    err = copy_check(&c);
+    if (err != 0) {
+        goto out;
+    }
+    err = c.to->ops->sync(c.to);
+    if (err != 0) {
+        err = fail_os(&r, err, "fsync", to);
+    }
+out:
+    c.to->ops->close(c.to);
     return err;
 }
 

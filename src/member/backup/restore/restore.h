@@ -49,10 +49,14 @@ struct restore_conf restore_conf_make(struct env_disk *disk,
  * ERR_*. Safe against a crash at any point (target_dir.h). Thread: any; blocks on the disk. */
 MUST_USE int restore_snapshot(const struct restore_conf *conf, struct buf *error);
 
-/* Only copies the database of the snapshot conf.file, which is open as `from`, to the new file `to`.
- * Returns ERR_CHECKSUM if its hash is wrong or missing, ERR_INVALID if it is too short for one, or
- * a disk error. The caller removes `to` after a failure. */
-MUST_USE int restore_snapshot_copy(struct restore_conf conf, struct env_file *from, const char *to,
-                                   struct buf *error);
+/* Appends the next bytes of a snapshot to `out`, or nothing at its end. Describes a failure in
+ * `error`. */
+typedef int restore_read_fn(void *arg, struct buf *out, struct buf *error);
+
+/* Only copies the database of a snapshot, whose bytes come from `read`, to the new file `to`.
+ * Returns ERR_CHECKSUM if its hash is wrong or missing, an error of `read`, or a disk error. The
+ * caller removes `to` after a failure. */
+MUST_USE int restore_snapshot_copy(const struct restore_conf *conf, restore_read_fn *read,
+                                   void *arg, const char *to, struct buf *error);
 
 #endif

@@ -6,6 +6,7 @@
 #include "backup/restore/staging.h"
 
 #include "base/strv.h"
+#include "base/limits.h"
 #include "env/data_dir.h"
 #include "snap/snap.h"
 #include "wal/wal.h"
@@ -314,4 +315,23 @@ int restore_staging_install(const struct restore_staging *b, struct buf *error)
     }
     paths_deinit(&p);
     return err == 0 ? restore_staging_clear(b, error) : err;
+}
+
+/* The old WAL moves from --wal-dir to the data directory, which makes room for the new one. */
+struct restore_space restore_staging_space(const struct restore_staging *b)
+{
+    enum { WAL_SEGMENTS = 3 }; /* two of the new member, and the next one of the old */
+    struct restore_space space = {0};
+    struct strv moved = {0};
+    char *dir = env_path_existing(b->disk, b->data_dir);
+    if (b->wal_dir[0] != '\0') {
+        (void)!env_list_names(b->disk, b->wal_dir, &moved);
+    }
+    if (b->disk->ops->free_space != NULL &&
+        b->disk->ops->free_space(b->disk, dir, &space.free_bytes) == 0) {
+        space.overhead_bytes = (WAL_SEGMENTS + moved.count) * (uint64_t)LIMIT_WAL_SEGMENT_BYTES;
+    }
+    strv_deinit(&moved);
+    mem_free(dir);
+    return space;
 }

@@ -27,6 +27,7 @@
 #define BACKUP_RESTORE_STAGING_H
 
 #include "backup/restore/restore.h"
+#include "membership/barrier_status.h"
 
 enum { RESTORE_PLAN_BYTES_MAX = 1 << 20 };
 #define RESTORE_STAGING_DIR "member.new"
@@ -42,6 +43,8 @@ struct restore_staging {
     const char *name;    /* of the staging directory; NULL: RESTORE_STAGING_DIR */
 };
 
+/* Measures the room for a new member beside the old data. The directory need not exist. */
+struct restore_space restore_staging_space(const struct restore_staging *b);
 /* Returns true if a complete member is staged, and appends its plan to *plan. */
 bool restore_staging_is_ready(const struct restore_staging *b, struct buf *plan);
 /* Like restore_staging_is_ready, for a caller that must not take a read error as "no". Returns 0,
