@@ -457,7 +457,7 @@ def test_notify_socket(t):
 
 
 def test_watchdog(t):
-    """WATCHDOG=1 follows READY=1, and keeps coming without a quorum."""
+    """The member arms the watchdog after READY=1, and WATCHDOG=1 keeps coming without a quorum."""
     path = str(t.dir / 'notify.sock')
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sock:
         sock.bind(path)
@@ -467,7 +467,7 @@ def test_watchdog(t):
         s.start()
         s.ctl('member', 'add', 'm2', '--peer-urls', 'http://127.0.0.1:1')
         states = [state for state in (sock.recv(1000) for _ in range(20)) if not state.startswith(b'STATUS=')]
-        assert states[0] == b'READY=1' and set(states[1:]) == {b'WATCHDOG=1'}, states
+        assert states[:2] == [b'READY=1', b'WATCHDOG_USEC=1000000'] and set(states[2:]) == {b'WATCHDOG=1'}, states
 
 
 def test_fd_limit(t):
