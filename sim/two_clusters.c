@@ -93,6 +93,7 @@ static struct {
 
 /* ---- messages ---- */
 
+/* NOLINTBEGIN(bugprone-signal-handler): after an abort, the seed must still be printed */
 static uint64_t now_ms(void)
 {
     return sim_now_ns(w.sim) / 1000000;
@@ -111,7 +112,6 @@ PRINTF_LIKE(1, 2) static _Noreturn void fail(const char *format, ...)
     _Exit(1);
 }
 
-/* NOLINTBEGIN(bugprone-signal-handler): the process is about to end */
 static void on_abort(int sig)
 {
     (void)sig;
