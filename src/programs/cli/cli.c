@@ -209,6 +209,33 @@ static void suggest(const struct cli_app *app, struct slice typed, struct buf *e
     }
 }
 
+bool cli_describe_removed(const struct cli_ctx *ctx, struct slice word, struct buf *error)
+{
+    static const struct {
+        const char *line, *advice;
+    } removed[] = {
+#define REMOVED_COMMAND(line, advice) {line, advice},
+#define REMOVED_SETTING(name, id, type, advice)
+#include "cli/removed.def"
+#undef REMOVED_COMMAND
+#undef REMOVED_SETTING
+    };
+    struct buf line = BUF_INIT;
+    cli_path_text(ctx, ctx->depth, &line);
+    buf_append_byte(&line, ' ');
+    buf_append_slice(&line, word);
+    size_t i = 0;
+    while (i < ARRAY_LEN(removed) && !slice_equal_cstr(buf_slice(&line), removed[i].line)) {
+        i++;
+    }
+    buf_deinit(&line);
+    if (i == ARRAY_LEN(removed)) {
+        return false;
+    }
+    buf_printf(error, "`%s` was removed in Cairn 0.5.0. %s.", removed[i].line, removed[i].advice);
+    return true;
+}
+
 int cli_find(struct cli_ctx *ctx, const struct slice *args, size_t count, struct slice *rest,
              size_t *rest_count, struct buf *error)
 {
@@ -219,6 +246,9 @@ int cli_find(struct cli_ctx *ctx, const struct slice *args, size_t count, struct
         const struct cli_cmd *sub = at < count ? cli_sub_find(ctx->app, cmd, rest[at]) : NULL;
         if (sub == NULL || ctx->depth == CLI_DEPTH_MAX) {
             *rest_count = count;
+            if (at < count && cli_describe_removed(ctx, rest[at], error)) {
+                return ERR_NOT_FOUND;
+            }
             if (at == count || ctx->depth > 1 || cmd->subs == NULL) {
                 return 0;
             }

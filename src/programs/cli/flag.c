@@ -320,6 +320,9 @@ static int parse_long(struct cli_ctx *ctx, const struct slice *args, size_t coun
         name.len = (size_t)(equals - name.data);
     }
     const struct cli_flag *f = cli_flag_find(ctx->app, ctx->path, ctx->depth, name);
+    if (f == NULL && cli_describe_removed(ctx, slice_make(args[*at].data, name.len + 2), error)) {
+        return ERR_INVALID;
+    }
     if (f == NULL) {
         ctx->unknown_flag = name;
         buf_append_cstr(error, "unknown flag: --");

@@ -52,6 +52,10 @@ const char *cli_type_name(const struct cli_flag *f);
 /* Appends the flag's default as help shows it. Returns false if it has none. */
 bool cli_default_text(const struct cli_flag *f, struct buf *out);
 
+/* Returns true, and appends its replacement to `error`, if `word` is a subcommand or a "--flag" that
+ * the current command no longer has (removed.def). */
+bool cli_describe_removed(const struct cli_ctx *ctx, struct slice word, struct buf *error);
+
 /* Appends an aligned help line for each of `flags`, in the given order. */
 void cli_flag_table(const struct cli_flag *const *flags, size_t count, const struct cli_app *app,
                     struct buf *out);

@@ -59,7 +59,8 @@ enum flag_group {
     FLAG_GROUP_PEER,
     FLAG_GROUP_PKI,
     FLAG_GROUP_COMPAT,
-    FLAG_GROUP_COUNT,
+    FLAG_GROUP_COUNT,   /* of the groups that the help shows */
+    FLAG_GROUP_REMOVED, /* the settings of cli/removed.def; `help` is the advice */
 };
 
 /* Whether a flag is implemented. flags.def describes the values. */
@@ -192,7 +193,8 @@ bool flag_texts_equal(enum flag_id id, const char *a, const char *b);
 /* Rejects a setting that was given by both its alias and its current name: always for etcd's flags,
  * with the message of etcd 3.6, and for Cairn's own flags if the values differ. */
 MUST_USE int flags_deprecated_check(const struct flags *f, struct buf *error);
-/* Logs a warning for each alias that was used. For etcd's flags, it is the warning of etcd 3.6. */
+/* Logs a warning for each alias and each removed setting that was used. For etcd's flags, it is the
+ * warning of etcd 3.6. */
 void flags_deprecated_warn(const struct flags *f);
 
 /* Finds the index of a setting that the etcd version `pin` has and etcd 3.7 lacks. `pin` may be NULL. */

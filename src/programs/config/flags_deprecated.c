@@ -230,6 +230,13 @@ void flags_deprecated_warn(const struct flags *f)
             log_warn(deprecated_flags[i].warning);
         }
     }
+    for (enum flag_id id = 0; id < FLAG_COUNT; id++) {
+        const struct flag_spec *s = flag_spec(id);
+        if (s->group == FLAG_GROUP_REMOVED && flag_is_given(f, id)) {
+            log_warn("this setting was removed in Cairn 0.5.0; delete it from the configuration",
+                     LOG_STR("setting", s->name), LOG_STR("next", s->help));
+        }
+    }
     if (strcmp(flag_text(f, FLAG_ID_RESTORE), "ask") == 0) {
         log_warn("--restore=ask is deprecated; use --restore=refuse instead");
     }

@@ -12,12 +12,14 @@ static void suggest_flag_name(struct slice word, struct buf *hint)
     const char *name = NULL;
     size_t best_distance = CLI_SUGGEST_DISTANCE_MAX + 1;
     for (size_t i = 0; i < FLAG_COUNT; i++) {
-        const char *candidate = flag_spec((enum flag_id)i)->name;
-        size_t distance =
-            candidate[0] == 0 ? best_distance : cli_distance(word, slice_cstr(candidate));
+        const struct flag_spec *s = flag_spec((enum flag_id)i);
+        if (s->name[0] == 0 || s->group == FLAG_GROUP_REMOVED) {
+            continue;
+        }
+        size_t distance = cli_distance(word, slice_cstr(s->name));
         if (distance < best_distance) {
             best_distance = distance;
-            name = candidate;
+            name = s->name;
         }
     }
     if (name != NULL) {

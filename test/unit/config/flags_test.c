@@ -566,7 +566,7 @@ static void help_lists_every_flag(void **state)
         const struct flag_spec *s = flag_spec((enum flag_id)i);
         buf_printf(&line, "\n  %s%s", s->name[0] != 0 ? "--" : "",
                    s->name[0] != 0 ? s->name : s->file_key);
-        assert_true(has(&help, buf_cstr(&line)));
+        assert_true(s->group == FLAG_GROUP_REMOVED || has(&help, buf_cstr(&line)));
     }
     assert_true(has(&man, ".SH OPTIONS\n.SS Member\n.TP\n.B \\-\\-name\n"));
     buf_deinit(&help);

@@ -193,6 +193,9 @@ static void every_setting_works_from_every_source(void **state)
     for (size_t i = 0; i < FLAG_COUNT; i++) {
         enum flag_id id = (enum flag_id)i;
         const struct flag_spec *s = flag_spec(id);
+        if (s->group == FLAG_GROUP_REMOVED) {
+            continue;
+        }
         if (s->name[0] != 0 && s->group != FLAG_GROUP_COMMAND) {
             check_name(id, s->name, sample(s), sample(s));
         }
