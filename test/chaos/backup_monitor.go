@@ -95,7 +95,7 @@ func (b *backupMonitor) poll(ctx context.Context, m *member) {
 			restores.Go(func() {
 				defer b.restoring.Unlock()
 				// The members have too little memory to verify the backup, so follow their advice.
-				command(append([]string{"timeout", fmt.Sprint(scanTimeout.Seconds()), cfg.program("cairnutl"), "backup", "check",
+				command(append([]string{"timeout", fmt.Sprint(scanTimeout.Seconds()), cfg.program("cairnctl"), "backup", "check",
 					s3URL, "--file=" + workDir + "/check.db"}, backupKeyFlags...)...)
 				sleep(ctx, cfg.backupWindow())
 			})

@@ -71,17 +71,16 @@ func restoreBackup(c *cluster, url, to string) restore {
 	if revision, err := strconv.ParseInt(to, 10, 64); err == nil {
 		r.Source, r.Target = sourceRandomRevision, revision
 	}
-	dir := filepath.Join(workDir, "restored")
-	defer os.RemoveAll(dir)
-	args := []string{"timeout", fmt.Sprint(hangTimeout.Seconds()), c.cfg.program("cairnutl"),
-		"backup", "restore", url, "--to=" + to, "--data-dir=" + dir,
-		"--name=restored", "--initial-cluster=restored=https://127.0.0.1:2380"}
+	path := filepath.Join(workDir, "restored.db")
+	defer os.Remove(path)
+	args := []string{"timeout", fmt.Sprint(hangTimeout.Seconds()), c.cfg.program("cairnctl"),
+		"backup", "get", path, url, "--to=" + to}
 	if c.cfg.isProduction {
 		args = append(args, backupKeyFlags...)
 	}
 	_, err := command(args...)
 	if err == nil {
-		err = r.readDatabase(filepath.Join(dir, "member/snap/db"))
+		err = r.readDatabase(path)
 	}
 	if err != nil {
 		r.Error = err.Error()

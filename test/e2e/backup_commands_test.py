@@ -1,11 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Every backup command works under `cairnctl backup`, with the same flags and the cluster's repository."""
-import re
+"""The commands of `cairnctl backup` use the cluster's repository, and need no cluster with a URL."""
 import time
 
 import pytest
 
-from backups import cluster, key_pair, start_with_backup
+from backups import cluster, key_pair, start_with_backup, utl
 
 
 def test_the_clusters_repository_over_tls_and_encrypted(t):
@@ -23,31 +22,22 @@ def test_the_clusters_repository_over_tls_and_encrypted(t):
     assert 'version 2' in c.ctl('backup', 'log', 'a', *with_key)[0]
     assert 'with --backup-key' in c.ctl('backup', 'get', 'no.db', ok=False)[1]
     assert f'revision {revision} ' in c.ctl('backup', 'get', 'a.db', f'--to={revision}', *with_key)[0]
-    c.ctl('backup', 'restore', '--name', 'm1', '--data-dir', 'restored', *with_key)
     c.ctl('backup', 'undelete', '--prefix', 'a', f'--to={revision}', '--overwrite', '--apply', *with_key)
     assert c.ctl('get', 'a', '--print-value-only')[0] == '1\n'
     c.members[0].stop()
     _, err, rc = c.ctl('backup', 'ls', '--command-timeout=1s', ok=False)
     assert rc != 0 and 'pass the repository URL as an argument' in err, err
-    for tool in ('cairnctl', 'cairnutl'):  # no cluster is needed with a URL
-        for flag in ('--backup-key', '--key'):
-            t.run([str(t.bin(tool)), 'backup', 'get', f'{tool}{flag}.db', url, flag, str(key)])
-
-
-def test_both_tools_have_the_same_flags(t):
-    def flags(tool, command):
-        return set(re.findall(r'^ +(?:-\w, )?(--[\w-]+)', t.run([str(t.bin(tool)), 'backup', command, '--help'])[0], re.M))
-    for command in ('ls', 'log', 'get', 'check', 'restore', 'serve'):
-        assert {'--backup-key'} <= flags('cairnutl', command) - {'--write-out', '--timeout'} <= flags('cairnctl', command), command
+    for command in (['ls'], ['log', 'a', *with_key], ['get', 'b.db', *with_key], ['get', 'c.db', '--key', key]):
+        utl(t, *command, url)
 
 
 def test_restore_to_a_directory_with_a_trailing_slash(t):
     _, url = start_with_backup(t)
+    utl(t, 'get', 'point.db', url)
     (t.dir / 'empty').mkdir()
     for data_dir in ('missing/', 'empty//'):
-        t.run([str(t.bin('cairnutl')), 'backup', 'restore', url, '--name', 'default', '--data-dir', data_dir])
+        t.run([str(t.bin('cairnutl')), 'snapshot', 'restore', 'point.db', '--data-dir', data_dir])
         assert [p.name for p in (t.dir / data_dir).iterdir()] == ['member']
-    assert not list(t.dir.glob('*.point.db'))
 
 
 @pytest.mark.nightly
@@ -68,7 +58,7 @@ def test_relative_times(t):
 
 
 @pytest.mark.nightly
-def test_rollback_after_a_revision_bump(t):
+def test_undelete_after_a_revision_bump(t):
     """Each bump leaves a record with an empty key in the database."""
     s = t.server().start()
     s.ctl('put', 'a', '1')
@@ -88,5 +78,6 @@ def test_rollback_after_a_revision_bump(t):
         s.ctl('del', 'a')
         s.ctl('backup', 'wait')
         assert '1 to add, 0 to revert, 0 unchanged' in s.ctl('backup', 'undelete', '--match=*', f'--to={revision}')[0]
-        s.ctl('backup', 'rollback', f'--to={revision}', '--apply')
-        assert s.ctl('get', '', '--prefix')[0] == 'a\n1\n'
+        s.ctl('backup', 'undelete', '--match=*', f'--to={revision}', '--apply')
+        assert s.ctl('get', '', '--prefix')[0] == 'a\n1\nb\n2\n'
+        s.ctl('del', 'b')

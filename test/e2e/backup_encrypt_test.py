@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from backups import fast_cluster, key_pair, newest, put, utl, wait_for_revision
+from backups import fast_cluster, key_pair, newest, put, restore_members, utl, wait_for_revision
 from cairn_test import HANG_S, Skip, until
 
 SECRET = 'the-password-of-everything-' * 8
@@ -72,8 +72,7 @@ def test_restored_with_the_key(t):
     wait_for_revision(t, url, s.json('put', 'a', 'b')['header']['revision'])
     s.stop()
     shutil.rmtree(s.data_dir)
-    utl(t, 'restore', url, '--name', 'm1', '--data-dir', s.data_dir, '--key', key, '--initial-cluster',
-        f'm1=http://127.0.0.1:{s.peer_port}')
+    restore_members(t, url, [s], '--backup-key', key)
     s.start()
     assert s.ctl('get', 'a', '--print-value-only')[0].strip() == 'b'
     s.stop()

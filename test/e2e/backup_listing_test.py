@@ -51,7 +51,7 @@ def test_s3_listing_is_complete_or_an_error(t):
         revision = put(s, f'k{i}')
 
     def run(*args):
-        return t.run([str(t.bin('cairnutl')), 'backup', *map(str, args)], ok=False, env=KEYS)
+        return t.run([str(t.bin('cairnctl')), 'backup', *map(str, args)], ok=False, env=KEYS)
 
     until('the backup can be verified', lambda: run('check', source.url)[2] == 0)
     s.stop()

@@ -150,7 +150,7 @@ class Tunnel(socketserver.StreamRequestHandler):
 def ls(t, url, **env):
     """(exit status, standard error), without the proxy settings of the machine that runs the test."""
     clean = dict.fromkeys(['HTTP_PROXY', 'HTTPS_PROXY', 'NO_PROXY', 'http_proxy', 'https_proxy', 'no_proxy', 'AWS_CA_BUNDLE'], '')
-    _, err, rc = t.run([str(t.bin('cairnutl')), 'backup', 'ls', url], ok=False, env={**clean, 'HOME': str(t.dir), **env})
+    _, err, rc = t.run([str(t.bin('cairnctl')), 'backup', 'ls', url], ok=False, env={**clean, 'HOME': str(t.dir), **env})
     return rc, err
 
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests `cairnutl backup serve`: it serves a recovery point read-only to any client and leaves no files behind."""
+"""Tests `cairnctl backup serve`: it serves a recovery point read-only to any client and leaves no files behind."""
 import http.client
 import pathlib
 import re
@@ -19,7 +19,7 @@ class BackupServer:
         self.t, self.port, self.path = t, free_port(), t.dir / f'mount-{free_port()}.log'
         with open(self.path, 'wb') as log:
             self.process = subprocess.Popen(
-                [t.bin('cairnutl'), 'backup', command, url, '--listen', f'127.0.0.1:{self.port}', *map(str, args)],
+                [t.bin('cairnctl'), 'backup', command, url, '--listen', f'127.0.0.1:{self.port}', *map(str, args)],
                 stdout=log, stderr=log, cwd=t.dir)
         t.processes.append(self.process)
         if wait:
@@ -166,7 +166,7 @@ def test_bad_input(t):
     wait_for_revision(t, url, s.json('put', 'a', '1')['header']['revision'])
     s.stop()
     for args, text in (([url, '--listen', 'nowhere'], '--listen requires'), ([url, '--to', 'noon'], 'not a valid recovery target'),
-                       ([url, '--to', '999'], 'is not in the backup'), ([], 'no backup repository specified'),
+                       ([url, '--to', '999'], 'is not in the backup'), ([f'--endpoints={s.endpoint}', '--command-timeout=1s'], 'pass the repository URL'),
                        ([f'file://{t.dir}/missing'], 'missing')):
         if '--listen' not in args:
             args = [*args, '--listen', f'127.0.0.1:{free_port()}']

@@ -11,23 +11,13 @@ import re
 import shutil
 import time
 
-from backups import INTERVAL_S, Writer, cluster, newest, utl, wait_for_revision
+from backups import INTERVAL_S, Writer, cluster, newest, restore_members, utl, wait_for_revision
 from cairn_test import HANG_S
 
 
 def numbers(c):
     r = c.json('get', 'n/', '--prefix')
     return [int(base64.b64decode(kv['value'])) for kv in r.get('kvs', [])]
-
-
-def restore_all(c, url, *args):
-    """Runs the same restore command for each member. Returns the new cluster ID, on which all must agree."""
-    cluster_ids = set()
-    for m in c.members:
-        out = utl(c.t, 'restore', url, '--name', m.name, '--data-dir', m.data_dir, *args)[0]
-        cluster_ids.add(re.search(r'cluster ID ([0-9a-f]+)', out)[1])
-    assert len(cluster_ids) == 1, cluster_ids
-    return cluster_ids.pop()
 
 
 def test_restore_after_losing_all_members(t):
@@ -51,19 +41,20 @@ def test_restore_after_losing_all_members(t):
     if lost:
         age = w.acked[-1][2] - lost[0][2]
         assert age < INTERVAL_S + 1 + 2 * max(pauses), (age, len(lost), max(pauses))
-    restore_all(c, url)
+    restore_members(t, url, c.members)
     c.start()
     got = numbers(c)
     assert got == list(range(1, len(got) + 1)) and len(got) >= min_keys, (len(got), min_keys)
     assert len(got) == len(w.acked) - len(lost), (len(got), len(w.acked), len(lost))
     c.assert_equal()
     # The new revisions are above all that a client has seen, and a request for an old one fails as compacted.
-    assert c.json('get', 'x')['header']['revision'] >= 2000000000
+    assert c.json('get', 'x')['header']['revision'] > 1000000000
     assert 'compacted' in c.ctl('get', 'n/', '--prefix', f'--rev={rev}', ok=False)[1]
     # The restored cluster starts a new timeline. The old one is unchanged.
     put = c.json('put', 'after', 'it')['header']['revision']
     wait_for_revision(t, url, put, timeline=1)
     assert newest(t, url)[0][0] == rev
+    assert f'restored revision {put} ' in utl(t, 'get', 'latest.db', url)[0]
 
 
 def test_point_in_time_recovery(t):
@@ -83,11 +74,14 @@ def test_point_in_time_recovery(t):
     stamp = time.strftime('%Y-%m-%dT%H:%M:%SZ', time.gmtime(at + 1))
     for to, want in ((str(rev), 'before'), (stamp, 'before'), ('latest', '')):
         shutil.rmtree(m.data_dir)
-        restore_all(c, url, '--to', to, '--timeline', '1')
+        restore_members(t, url, c.members, '--to', to, '--timeline', '1')
         c.start()
         assert c.ctl('get', 'gone', '--print-value-only')[0].strip() == want, to
         assert c.ctl('get', 'stays', '--print-value-only')[0].strip() == ('old' if want else 'new')
+        put = c.json('put', 'after', to)['header']['revision']
+        c.ctl('backup', 'wait')
         m.stop()
+        assert f'restored revision {put} ' in utl(t, 'get', f'{put}.db', url)[0]
     file = t.dir / 'point.db'
     utl(t, 'get', file, url, '--to', rev, '--timeline', '1')
     status = json.loads(t.run([str(t.bin('etcdutl')), 'snapshot', 'status', str(file), '-w', 'json'])[0])
@@ -140,7 +134,5 @@ def test_missing_repository(t):
 
 def test_etcdutl_has_no_backup_command(t):
     """Under the name etcdutl, the program offers only etcdutl's commands."""
-    help_texts = {name: t.run([t.bin(name), '--help'])[0] for name in ('cairnutl', 'etcdutl')}
-    assert '  backup ' in help_texts['cairnutl'] and '  backup ' not in help_texts['etcdutl'], help_texts
     _, err, rc = t.run([t.bin('etcdutl'), 'backup', 'ls'], ok=False)
     assert rc != 0 and 'unknown command "backup"' in err, (rc, err)

@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests `cairnctl backup undelete` and `rollback`. They reset keys of a running cluster to a recovery point and
-never overwrite concurrent writes.
+"""Tests `cairnctl backup undelete`. It resets keys of a running cluster to a recovery point and
+never overwrites concurrent writes.
 """
 import base64
 import json
@@ -13,7 +13,7 @@ import pytest
 from backups import start_with_backup, utl, wait_for_revision
 from cairn_test import HANG_S, free_port, until
 
-SUMMARY = re.compile(r'(\d+) to add, (\d+) to revert, (?:(\d+) to delete, )?(\d+) unchanged')
+SUMMARY = re.compile(r'(\d+) to add, (\d+) to revert, (\d+) unchanged')
 
 # A file repository's clock is the modification time of its files. This library advances it by 10 minutes.
 LATER_FILES = '''
@@ -47,7 +47,7 @@ def state(s, prefix=''):
 
 
 def summary_counts(out):
-    return [int(n or 0) for n in SUMMARY.search(out).groups()]
+    return [int(n) for n in SUMMARY.search(out).groups()]
 
 
 def kube_object(name, terminating=False):
@@ -76,13 +76,13 @@ def test_undelete_a_namespace(t):
     args = ['backup', 'undelete', url, '--before-delete', ns, '--match', '/registry/*/prod/*']
     after = state(s)
     out = s.ctl(*args)[0]
-    assert summary_counts(out) == [7, 0, 0, 0] and 'nothing was changed' in out, out
+    assert summary_counts(out) == [7, 0, 0] and 'nothing was changed' in out, out
     assert state(s) == after
     # the namespace comes last, because controllers can create nothing in it until then
     assert out.rindex(ns) > out.index('/registry/pods/prod/p1'), out
     assert '7 applied' in s.ctl(*args, '--apply')[0]
     assert len(before - state(s)) == 1  # x of production
-    assert summary_counts(s.ctl(*args)[0]) == [0, 0, 0, 7]
+    assert summary_counts(s.ctl(*args)[0]) == [0, 0, 7]
     log = utl(t, 'log', ns, url)[0]
     assert log.count(', terminating') == 2 and '  delete  ' in log, log
     # Undelete a single key, then a key whose value is encrypted.
@@ -121,7 +121,7 @@ def test_order_and_losses_of_a_namespace(t):
     s.ctl('del', '/registry/', '--prefix')
     put_object(s, 'services/specs/other/new', spec={'ports': [{'nodePort': 30080}]})
     out, err, rc = s.ctl(*undelete, '--apply', ok=False)
-    for text in ('1       0       0  PersistentVolumeClaim\n', 'its volume v1 was deleted', 'its owner tenant was not found',
+    for text in ('1       0  PersistentVolumeClaim\n', 'its volume v1 was deleted', 'its owner tenant was not found',
                  'CustomResourceDefinition widgets.example.com', 'other/new now has its address or node port 30080', '4 applied'):
         assert text in out, out
     assert rc == 1 and '1 of the objects above' in err, err
@@ -130,13 +130,12 @@ def test_order_and_losses_of_a_namespace(t):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize('command', (['undelete', '--prefix=/registry/'], ['rollback']))
-def test_encrypted_objects_need_stopped_controllers(t, command):
+def test_encrypted_objects_need_stopped_controllers(t):
     s, url = start_with_backup(t)
     for name in 'ab':
         revision = put(s, f'/registry/pods/prod/{name}', 'k8s:enc:aescbc:v1:key1:xyz')
     wait_for_revision(t, url, s.json('del', '/registry/', '--prefix')['header']['revision'])
-    args = ['backup', *command, f'--to={revision}', '--apply']
+    args = ['backup', 'undelete', '--prefix=/registry/', f'--to={revision}', '--apply']
     assert 'Stop kube-controller-manager' in s.ctl(*args, ok=False)[1] and not state(s)
     assert '2 applied' in s.ctl(*args, '--controllers-stopped')[0]
 
@@ -159,8 +158,8 @@ def test_undelete_a_prefix(t):
         return ''.join(s.ctl('backup', 'undelete', url, '--before-delete', *args, ok=ok)[:2])
     assert 'pass it to --prefix as well' in undelete(f'{prefix}s', ok=False)
     assert 'was not deleted' in undelete('/other/', ok=False)
-    assert summary_counts(undelete(f'{prefix}s', '--prefix', f'{prefix}s')) == [29, 0, 0, 0]
-    assert summary_counts(undelete(prefix, '--match', '*/s2?')) == [10, 0, 0, 0]
+    assert summary_counts(undelete(f'{prefix}s', '--prefix', f'{prefix}s')) == [29, 0, 0]
+    assert summary_counts(undelete(prefix, '--match', '*/s2?')) == [10, 0, 0]
     out = undelete(prefix, '--apply')
     assert f'30 keys at revision {deleted}' in out and '29 applied' in out, out
     assert f'! {prefix}s1  skipped' in out and '1 skipped because they exist' in out, out
@@ -209,7 +208,7 @@ def test_earlier_deletion_under_a_prefix_stays_deleted(t):
     assert rc == 1 and 'the newest deletion may be missing' in err, err
 
 
-def test_roll_back_in_place(t):
+def test_overwrite_keeps_new_and_leased_keys(t):
     s, url = start_with_backup(t)
     lease = int(s.json('lease', 'grant', '10000')['ID'])
     s.ctl('put', 'leased', 'then', f'--lease={lease:x}')
@@ -221,23 +220,23 @@ def test_roll_back_in_place(t):
     put(s, 'new', 'now')
     s.ctl('put', 'leased', 'now', f'--lease={lease:x}')
     wait_for_revision(t, url, put(s, 'k0700', 'now'))
-    args = ['backup', 'rollback', url, '--to', str(rev)]
+    args = ['backup', 'undelete', url, '--match=*', '--overwrite', '--to', str(rev)]
     out = s.ctl(*args)[0]
-    assert summary_counts(out) == [100, 1, 2, 600] and '1 skipped because they have leases' in out, out
-    assert '103 applied' in s.ctl(*args, '--apply')[0]
-    assert len(state(s) ^ before) == 2  # the leased key
+    assert summary_counts(out) == [100, 1, 600] and '1 skipped because they have leases' in out, out
+    assert '101 applied' in s.ctl(*args, '--apply')[0]
+    assert len(state(s) ^ before) == 4  # both values of the leased key, and the two new keys
     assert s.json('get', 'a')['header']['revision'] > rev
 
 
 @pytest.mark.nightly
-def test_interrupted_rollback_can_be_repeated(t):
+def test_interrupted_undelete_can_be_repeated(t):
     s, url = start_with_backup(t)
     put_many(s, ((f'k{i:05}', 'x' * 200) for i in range(20000)))
     rev = put(s, 'end', '1')
     before = state(s)
     s.ctl('del', 'k', '--prefix')
     wait_for_revision(t, url, put(s, 'end', '2'))
-    args = ['backup', 'rollback', url, '--to', str(rev), '--apply']
+    args = ['backup', 'undelete', url, '--match=*', '--overwrite', '--to', str(rev), '--apply']
     for _ in range(2):
         p = subprocess.Popen([t.bin('cairnctl'), '--endpoints', s.endpoint, *args], cwd=t.dir, stdout=subprocess.DEVNULL)
         t.processes.append(p)
@@ -287,7 +286,7 @@ def test_bad_input(t):
     s, url = start_with_backup(t)
     wait_for_revision(t, url, put(s, 'a', '1'))
     before = state(s)
-    undelete, rollback = ['backup', 'undelete'], ['backup', 'rollback']
+    undelete = ['backup', 'undelete']
     for args, text in ((undelete + [url, '--prefix', 'a'], 'specify either --to'),
                        (undelete + [url, '--to', '2', '--before-delete', 'a', '--prefix', 'a'], 'specify either --to'),
                        (undelete + [url, '--to', '2'], 'specify either --prefix'),
@@ -295,14 +294,12 @@ def test_bad_input(t):
                        (undelete + [url, '--to', 'noon', '--prefix', 'a'], 'not a valid recovery target'),
                        (undelete + [url, '--before-delete', 'a'], 'was not deleted'),
                        (undelete + [url, 'x', '--to', '2', '--prefix', 'a'], 'too many arguments'),
-                       (rollback + [url], 'required flag'),
-                       (rollback + [url, '--to', '99999'], 'is not in the backup'),
-                       (rollback + [f'file://{t.dir}/missing', '--to', '2'], 'missing')):
+                       (undelete + ['--prefix=a', url, '--to', '99999'], 'is not in the backup'),
+                       (undelete + ['--prefix=a', f'file://{t.dir}/missing', '--to', '2'], 'missing')):
         out, err, rc = s.ctl(*args, '--apply', ok=False)
         assert rc != 0 and text in out + err, (args, out, err, rc)
     s.client_port, port = free_port(), s.client_port  # no server listens on this port
-    assert s.ctl('--command-timeout=1s', *rollback, url, '--to', '2', ok=False)[2] != 0
+    assert s.ctl('--command-timeout=1s', *undelete, '--prefix=a', url, '--to', '2', ok=False)[2] != 0
     s.client_port = port
     assert state(s) == before and not (t.dir / 'backup-undo.tmp').exists()
-    for name in ('undelete', 'rollback'):
-        assert 'unknown command' in s.ctl('backup', name, ctl='etcdctl', ok=False)[1]
+    assert 'unknown command' in s.ctl(*undelete, ctl='etcdctl', ok=False)[1]

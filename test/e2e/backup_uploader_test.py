@@ -9,7 +9,7 @@ import shutil
 
 import pytest
 
-from backups import newest, utl, wait_for_revision
+from backups import newest, restore_members, utl, wait_for_revision
 from cairn_test import until
 from cluster import Cluster
 from conditions import await_backup_problems
@@ -124,9 +124,7 @@ def test_restore_while_the_old_cluster_runs(t):
     old = t.server(name='m1', args=args).start()
     wait_for_revision(t, url, old.json('put', 'a', '1')['header']['revision'])
     new = t.server(name='new', args=args)
-    utl(t, 'restore', url, '--name', 'm1', '--data-dir', new.data_dir, '--initial-cluster',
-        f'm1=http://127.0.0.1:{new.peer_port}')
-    new.name = 'm1'
+    restore_members(t, url, [new])
     new.start()
     until('the new timeline has an origin', lambda: list(repository.glob('0002-*/origin')))
     assert '"parent":"0001-' in next(repository.glob('0002-*/origin')).read_text()
@@ -147,7 +145,7 @@ def test_status_without_a_backup(t):
     s.start()
     await_backup_problems(s.ctl, 'no-access')
     out, err, rc = s.ctl('backup', 'status', ok=False)
-    assert rc == 1 and 'newest revision unknown; `cairnutl backup ls URL`' in out, (out, err, rc)
+    assert rc == 1 and 'newest revision unknown; `cairnctl backup ls URL`' in out, (out, err, rc)
     (t.dir / 'missing').mkdir()
     until('a healthy status', lambda: s.ctl('backup', 'status', ok=False)[2] == 0)
     s.stop()

@@ -289,14 +289,6 @@ def test_failed_upgrade_raises_nothing(t):
     wait_for_versions(c.members, '3.6', '3.6')
 
 
-def test_backup_restore_uses_the_pin(t):
-    (t.dir / 'store').mkdir()
-    url = f'file://{t.dir}/store'
-    t.server(args=['--backup-to', url]).start().ctl('backup', 'wait')
-    _, log, rc = t.run([t.bin('cairnutl'), 'backup', 'restore', url, '--name=default', '--data-dir=new'], env={VARIABLE: '3.6'}, ok=False)
-    assert rc == 1 and 'pinned to 3.6' in log and not (t.dir / 'new').exists(), log
-
-
 @pytest.mark.nightly
 def test_status_of_3_5_with_a_login_and_a_dead_endpoint(t):
     s = t.server(args=['--bcrypt-cost=4']).start()  # the login must fit into the timeout that the dead endpoint uses up

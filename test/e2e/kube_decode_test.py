@@ -7,7 +7,6 @@ import re
 import pytest
 
 from api import field
-from backups import utl
 from grpc_client import Client
 
 WEB, SECRET = '/registry/deployments/prod/web', '/registry/secrets/prod/s'
@@ -75,7 +74,6 @@ def test_diff(t):
     for mark in 'ab':
         s.ctl('put', 'long', input=''.join(f'{i}{mark * (i % 5998 == 0)}\n' for i in range(6000)))
     assert len(s.ctl('backup', 'log', 'long', '--diff', '--limit=1')[0].splitlines()) < 10
-    assert 'only cairnctl' in utl(t, 'log', WEB, url, '--diff', ok=False)[1]
 
 
 def test_top_counts_history(t):

@@ -225,7 +225,7 @@ def test_the_backup_gets_the_last_writes(t):
     def revision_in_backup():
         saved = t.dir / 'from-backup.db'
         saved.unlink(missing_ok=True)
-        t.run([str(t.bin('cairnutl')), 'backup', 'get', str(saved), url])
+        t.run([str(t.bin('cairnctl')), 'backup', 'get', str(saved), url])
         return json.loads(t.run([str(t.bin('cairnutl')), 'snapshot', 'status', str(saved), '-w', 'json'])[0])['revision']
     until('the last write in the backup', lambda: revision_in_backup() == revision)
     assert s.stop() == -signal.SIGTERM

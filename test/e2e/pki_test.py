@@ -287,7 +287,7 @@ def test_backup_key_and_restart_with_another_address_and_clock(t):
     c.ctl('put', 'a', '1')
     c.ctl('backup', 'wait')
     m.stop()
-    get = [str(t.bin('cairnutl')), 'backup', 'get', 'copy.db', f'file://{t.dir}/backup']
+    get = [str(t.bin('cairnctl')), 'backup', 'get', 'copy.db', f'file://{t.dir}/backup']
     assert 'authentication key' in t.run(get, ok=False)[1]
     t.run(get, env={'CAIRN_BACKUP_AUTH_KEY_FILE': str(c.dir / 'backup-auth.key')})
     shutil.rmtree(m.data_dir)
@@ -561,8 +561,7 @@ def test_backup_commands_find_the_authentication_key(t):
     c.start().ctl('backup', 'wait')
     c.ctl('put', 'a', '1')
     c.ctl('backup', 'wait')
-    for command in (['get', 'x.db'], ['get', 'x.db', '--to=-1s'], ['log', 'a'], ['check'], ['undelete', '--before-delete=a'],
-                    ['restore', '--name=m1', '--data-dir=new']):
+    for command in (['get', 'x.db'], ['get', 'x.db', '--to=-1s'], ['log', 'a'], ['check'], ['undelete', '--before-delete=a']):
         _, err, rc = c.ctl('backup', *command, ok=False)
         assert rc == 1 and 'the backup authentication key is missing' in err, (command, err)
         assert 'another time' not in err and 'rejected' not in err, (command, err)
@@ -570,9 +569,9 @@ def test_backup_commands_find_the_authentication_key(t):
     env = {'CAIRNCTL_CONFIG': write(t, config, name='cairnctl.yaml')}
     assert 'revision 2' in ctl(t, 'backup', 'log', 'a', url, env=env)[0]
     assert 'key is missing' in fails(t, 'backup', 'log', 'a', url, '--endpoints=https://other:2379', env=env)
-    assert 'revision 2' in ctl(t, 'backup', 'log', 'a', url, f'--pki-dir={m.pki_dir}', name='cairnutl')[0]
+    assert 'revision 2' in ctl(t, 'backup', 'log', 'a', url, f'--pki-dir={m.pki_dir}')[0]
     pki(t, 'init', '--dir=other')
-    err = fails(t, 'backup', 'get', 'x.db', url, '--to=-1s', '--pki-dir=other/member', name='cairnutl')
+    err = fails(t, 'backup', 'get', 'x.db', url, '--to=-1s', '--pki-dir=other/member')
     assert 'another key' in err and 'another time' not in err, err
     m.stop()
     m.args = ['--backup-auth-key-file=']

@@ -123,18 +123,15 @@ def inspect_recovery_point(r, target):
     assert not (r.site.shared / 'inspect').exists()
 
 
-def verify_and_roll_back(r):
+def verify_and_inspect(r):
     status, check = r.blocks(VERIFY, 2, 'Verify the backup')
     r.run(status)
     succeeds(r, check)
-    preview, roll_back = r.blocks(UNDELETE, 2, 'Roll back in place')
     before, target = contents(r), r.quiet_time()
     r.admin(BAD_WRITES)
     inspect_recovery_point(r, target)
-    assert '/registry/new' in r.run(with_target(preview, target)) and contents(r) != before
-    r.run(with_target(roll_back, target))
+    r.admin(f'cairnctl backup undelete --match "*" --to {target} --overwrite --apply; cairnctl del /registry/new')
     assert contents(r) == before
-    assert '/registry/' not in r.run(with_target(preview, target))
 
 
 def corruption(r):
@@ -273,7 +270,7 @@ def assert_tls_is_enforced(r):
 def assert_backup_is_restorable(r, is_uploading):
     if is_uploading:
         r.admin('cairnctl backup wait')
-    out = r.admin('cairnutl backup get latest.db file:///srv/backups/prod $([ ! -e backup.key ] || echo --backup-key=backup.key); rm latest.db')[0]
+    out = r.admin('cairnctl backup get latest.db file:///srv/backups/prod $([ ! -e backup.key ] || echo --backup-key=backup.key); rm latest.db')[0]
     assert f'revision {r.revision()} ' in out, out
 
 
@@ -296,7 +293,7 @@ def test_the_pages_one_after_another(t):
     t.reference('3.7')
     r = Installed(t, (*MEMBERS, 'm4', 'm5'))
     r.start_all()
-    follow(r, authentication, diagnosis, undelete, verify_and_roll_back, corruption, replacement, growing, shrinking, new_address,
+    follow(r, authentication, diagnosis, undelete, verify_and_inspect, corruption, replacement, growing, shrinking, new_address,
            point_in_time, regret, quorum_loss, clone, encryption, total_loss, return_to_etcd, switch_back)
 
 
@@ -306,7 +303,7 @@ def test_the_pages_with_own_certificates(t):
     t.reference('3.7')
     r = Installed(t, setup=OWN)
     r.start_all()
-    follow(r, enable_backup, authentication, undelete, verify_and_roll_back, corruption, replacement,
+    follow(r, enable_backup, authentication, undelete, verify_and_inspect, corruption, replacement,
            point_in_time, regret, quorum_loss, encryption, total_loss, return_to_etcd, switch_back)
 
 
@@ -374,17 +371,18 @@ def recover_procedure(r):
 
 def backup_procedure(r):
     move_aside, restore_snapshot, start_members = r.blocks(ETCD_COMMANDS, 3, 'Restore a snapshot')
-    restore, = r.blocks(ETCD_COMMANDS, 1, 'Restore the continuous backup')
+    get, verify = r.blocks(ETCD_COMMANDS, 2, 'Restore the continuous backup')
     enable_backup(r)
     before, old_revision = contents(r), r.revision()
     r.run(move_aside)
-    r.run(restore, on=['m1', 'm2'])
-    err = r.at('m1', f'rm -r {DATA}; {restore.text}', ok=False)[1]
-    assert err.startswith('Error: m1 was already restored'), err
-    r.at('m2', f'rm -r {DATA}')
-    r.run(restore._replace(text=f'{restore.text} {err.split()[-1]}'), on=r.members)
+    bump = r.run(get).split()[-1]
+    text = restore_snapshot.text.replace('/var/backups/snapshot.db', 'point.db').replace('my-cluster-2', 'my-cluster-3')
+    r.run(restore_snapshot._replace(text=re.sub(r'--bump-revision=\d+', bump, text)), on=r.members)
     r.run(start_members)
     assert_restored(r, before, old_revision)
+    assert re.search(r'parent +0001-', r.run(verify))
+    assert_backup_is_restorable(r, True)
+    until('doctor is clean', lambda: not findings(r), details=lambda: findings(r))
 
     # The snapshot is older than the backup, and its bump is too small.
     r.admin('cairnctl backup wait')

@@ -11,9 +11,11 @@ import time
 
 import pytest
 
-from backups import key_pair, keys, put, quiet_second, repository, restore_error, restored, rfc3339, server, snapshot_restore, uploader, utl
+from backups import key_pair, keys, put, quiet_second, repository, restore_error, restore_members, restored, rfc3339, server, snapshot_restore, uploader, utl
 from cairn_test import ROOT, until
 from cluster import Cluster
+from join import JoinMember
+from shell_restore import Command, bootstrapped
 
 
 def logs(path, timeline=1, with_records=True):
@@ -106,7 +108,7 @@ def test_a_drill_makes_latest_ambiguous(t):
     s = server(t, url).start()
     first = put(s, 'a')
     drill = server(t, url, name='drill')
-    utl(t, 'restore', url, '--name', 'drill', '--data-dir', drill.data_dir, '--initial-cluster', f'drill=http://127.0.0.1:{drill.peer_port}')
+    restore_members(t, url, [drill])
     put(drill.start(), 'drill')
     drill.stop()
     time.sleep(1)  # object names have a resolution of 1 s
@@ -119,15 +121,18 @@ def test_a_drill_makes_latest_ambiguous(t):
 def test_a_member_that_joins_a_restored_one_uploads_first(t):
     """Only the restored member has member/origin, and it cannot reach the repository."""
     path, url = repository(t)
-    s = server(t, url).start()
-    kept = put(s, 'kept')
-    put(s, 'undone')
-    s.stop()
-    c = Cluster(t, size=2)
-    m1, m2 = c.members
-    utl(t, 'restore', url, '--to', kept, '--name=m1', '--data-dir', m1.data_dir, f'--initial-cluster=m1={m1.peer_url}')
-    m1.args, m2.args = [f'--backup-to={url}-unmounted/prod'], [f'--backup-to={url}']
-    m1.start().ctl('member', 'add', 'm2', '--peer-urls', m2.peer_url)
+    c = bootstrapped(t, 1, CAIRN_BACKUP_TO=url)
+    m1, m2 = c.members[0], JoinMember(c, 'm2')
+    c.ctl('backup', 'wait')
+    kept = put(c, 'kept')
+    put(c, 'undone')
+    m1.stop()
+    m1.env['CAIRN_BACKUP_TO'] = f'{url}-unmounted/prod'
+    c.wait([m1.start()])
+    Command(m1, 'restore', '--yes', '--allow-older', '--to', kept, CAIRN_BACKUP_TO=url).wait()
+    c.wait().ctl('member', 'add', 'm2', '--peer-urls', m2.peer_url)
+    c.members.append(m2)
+    m2.has_join, m2.args = False, [f'--backup-to={url}']
     m2.initial = ('existing', c.initial_cluster())
     m2.start().wait_for_log('starting backup on a new timeline')
     origin = json.loads(next(path.glob('0002-*/origin')).read_text())

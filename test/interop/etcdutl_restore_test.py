@@ -60,5 +60,5 @@ def test_etcd_restores_cairn_backups(t):
             subprocess.run(['zstd', '-dcq', *map(str, pieces)], stdout=f, check=True)
         assert restore_and_read(t, tools, version, image, 'image') == in_base_backup, version
         point = t.dir / f'point-{version}.db'
-        t.run([str(t.bin('cairnutl')), 'backup', 'get', str(point), f'file://{store}'])
+        t.run([str(t.bin('cairnctl')), 'backup', 'get', str(point), f'file://{store}'])
         assert restore_and_read(t, tools, version, point, 'point') == now, version

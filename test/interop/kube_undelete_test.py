@@ -129,7 +129,7 @@ def test_ten_deletions(t):
         print(out if i == 0 else '', f'round {i + 1}: {len(before)} objects with their UIDs, {k.pods} pods', sep='')
 
 
-def test_decode_and_roll_back(t):
+def test_decode_and_revert_all_keys(t):
     k = Kubernetes(t, deployments=2)
     old_at = time.monotonic() + 60  # kube-apiserver removes an IPAddress without a Service only at this age
     before = k.uids()
@@ -141,7 +141,7 @@ def test_decode_and_roll_back(t):
     k.kubectl('delete', 'namespace', 'prod')
     k.store.ctl('backup', 'wait')
     time.sleep(max(0, old_at - time.monotonic()))
-    out, err, rc = k.store.ctl('backup', 'rollback', f'--to={revision}', '--apply', ok=False)
+    out, err, rc = k.store.ctl('backup', 'undelete', '--prefix=/registry/', '--overwrite', f'--to={revision}', '--apply', ok=False)
     assert rc == 0 or 'modified them concurrently' in err, out + err  # the leases of the control plane, and IPAddresses
     k.assert_stays(before)
 

@@ -14,6 +14,7 @@ import sys
 import time
 
 import conda
+from backups import snapshot_restore
 from cairn_test import HANG_S, PROXY_ENV, ROOT, Skip, environment, free_port, until
 
 HERE = pathlib.Path(__file__).resolve().parent
@@ -173,14 +174,15 @@ def check_restore(t, store, parameters=''):
         s.ctl('put', f'k{i:02}', f'v{i}')
     want, revision = s.json('get', 'k', '--prefix'), s.json('get', 'x')['header']['revision']
     end = time.monotonic() + HANG_S
-    while f'revision {revision}' not in (out := t.run([str(t.bin('cairnutl')), 'backup', 'ls', url], env=known)[0]):
+    while f'revision {revision}' not in (out := t.run([str(t.bin('cairnctl')), 'backup', 'ls', url], env=known)[0]):
         assert time.monotonic() < end, out + s.log()[-3000:]
         time.sleep(0.2)
     until('a verification', lambda: 'verification  ok' in s.ctl('backup', 'status', ok=False)[0])
     assert 'repository    ok' in s.ctl('backup', 'status')[0]
     s.kill()
     shutil.rmtree(s.data_dir)
-    t.run([str(t.bin('cairnutl')), 'backup', 'restore', url, '--name', s.name, '--data-dir', str(s.data_dir)], env=known)
+    t.run([str(t.bin('cairnctl')), 'backup', 'get', 'point.db', url], env=known)
+    snapshot_restore(t, 'point.db', s, '--bump-revision=1000000000', '--mark-compacted')
     s.args = []
     s.start()
     got = s.json('get', 'k', '--prefix')

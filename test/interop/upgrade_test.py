@@ -80,6 +80,6 @@ def test_both_versions_share_a_repository(t):
             s.stop()
             for reader in programs:
                 file = t.dir / f'{name}-{n}-{programs.index(reader)}.db'
-                out = t.run([str(reader.with_name('cairnutl')), 'backup', 'get', str(file), f'file://{repository}', *decrypt])[0]
+                out = t.run([str(reader.with_name('cairnctl')), 'backup', 'get', str(file), f'file://{repository}', *decrypt])[0]
                 assert f'revision {revision} (' in out, out
         assert len(list(repository.glob('0*'))) == 1

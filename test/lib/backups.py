@@ -59,7 +59,7 @@ def fast_cluster(t, **kw):
 
 
 def utl(t, *args, ok=True):
-    return t.run([str(t.bin('cairnutl')), 'backup', *map(str, args)], ok=ok)
+    return t.run([str(t.bin('cairnctl')), 'backup', *map(str, args)], ok=ok)
 
 
 def newest(t, url):
@@ -128,6 +128,16 @@ def snapshot_restore(t, file, s, *args):
            '--initial-cluster', f'{s.name}={peer}', '--initial-advertise-peer-urls', peer, *args])
 
 
+def restore_members(t, url, members, *args):
+    """Creates the data directories as in docs/how-to/etcd-commands.md#restore-the-continuous-backup. `args` are for `backup get`."""
+    file = f'point{next(numbers)}.db'
+    utl(t, 'get', file, url, *args)
+    bump = max(revision for revision, _ in newest(t, url)) + 1_000_000_000
+    peers = ','.join(f'{m.name}=http://127.0.0.1:{m.peer_port}' for m in members)
+    for m in members:
+        snapshot_restore(t, file, m, f'--initial-cluster={peers}', f'--initial-cluster-token={file}', f'--bump-revision={bump}', '--mark-compacted')
+
+
 def keys(s, *args):
     return sorted(s.ctl('get', '', '--prefix', '--keys-only', *args)[0].split())
 
@@ -135,7 +145,7 @@ def keys(s, *args):
 def restore_error(t, url, *args):
     """Runs a restore that must fail without creating files. Returns its stderr."""
     before = set(t.dir.iterdir())
-    _, err, rc = utl(t, 'restore', url, '--name', 'default', '--data-dir', t.dir / 'refused', *args, ok=False)
+    _, err, rc = utl(t, 'get', 'refused.db', url, *args, ok=False)
     assert rc != 0 and set(t.dir.iterdir()) == before, (rc, err)
     return err
 

@@ -166,7 +166,7 @@ class Standby(Server):
         """Restores the backup into a new data directory, and returns a Server for it that is not yet started."""
         s = self.t.server(name=name)
         peer = f'http://127.0.0.1:{s.peer_port}'
-        self.t.run([str(self.t.bin('cairnutl')), 'backup', 'get', f'{name}.db', f'file://{self.repository}', *target])
+        self.t.run([str(self.t.bin('cairnctl')), 'backup', 'get', f'{name}.db', f'file://{self.repository}', *target])
         self.t.run([str(self.t.bin(utl)), 'snapshot', 'restore', f'{name}.db', f'--name={name}', f'--data-dir={s.data_dir}',
                     f'--initial-cluster={name}={peer}', f'--initial-advertise-peer-urls={peer}'])
         return s

@@ -76,7 +76,7 @@ static void report_unrepaired(struct driver *d)
                         "it holds the last open copy of its data"
                       : "corrupt pages could not be repaired; restart this member to replace its "
                         "database with another member's. If it is the only member, restore it with "
-                        "`cairnutl backup restore` or `cairnutl snapshot restore`",
+                        "`cairnctl restore` or `cairnutl snapshot restore`",
                   LOG_U64("unrepaired-pages", unrepaired));
         s->is_repair_stuck = true;
     }

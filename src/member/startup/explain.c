@@ -10,7 +10,7 @@
 
 #define NO_POINT "{repo_url} has no usable recovery point although it "
 #define MOVE_ASIDE "move that directory and any --wal-dir aside"
-#define CHECK_KEYS "Check the URL and the keys with `cairnutl backup ls`"
+#define CHECK_KEYS "Check the URL and the keys with `cairnctl backup ls`"
 
 static const char *const messages[STARTUP_ROW_COUNT] = {
     [STARTUP_ROW_MARKER_WITHOUT_JOIN] = "this machine takes part in the restore {restore_id} of "

@@ -79,7 +79,7 @@ static void show_point(const struct backup_status *s, struct buf *out)
             out,
             s->uploader != NULL && !s->uploader->state.has_point
                 ? "nothing uploaded yet"
-                : "newest revision unknown; `cairnutl backup ls URL` reads it from the repository");
+                : "newest revision unknown; `cairnctl backup ls URL` reads it from the repository");
         return;
     }
     backup_time_rfc3339(o->time_s, time);

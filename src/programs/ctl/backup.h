@@ -54,7 +54,7 @@ MUST_USE int ctl_backup_check_access(struct ctl_backup *b);
  * Fails after `max_ms`. */
 MUST_USE int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t max_ms);
 
-/* ---- commands that read the repository (backup_read.c) ---- */
+/* ---- commands that read the repository ---- */
 
 /* Call before backup_cmd_open. If neither the argument at `url_index` nor the environment names a
  * repository, appends the cluster's repository to the arguments. Also resolves a relative --to.
@@ -62,13 +62,20 @@ MUST_USE int ctl_backup_await(struct ctl_backup *b, int64_t revision, uint64_t m
  * uploaded. */
 MUST_USE int ctl_backup_prepare(struct ctl *c, size_t url_index);
 
-/* The cli_cmd.user_data of a command that ctl_run_backup_read runs. */
-struct ctl_backup_reader {
-    int (*run)(struct cli_ctx *ctx); /* cairnutl's implementation */
-    size_t url_index;
-};
+extern const struct cli_flag ctl_backup_log_flags[];
+extern const struct cli_flag ctl_backup_get_flags[];
+extern const struct cli_flag ctl_backup_check_flags[];
+extern const struct cli_flag ctl_backup_serve_flags[];
 
-/* Runs one of cairnutl's backup commands under cairnctl. */
-int ctl_run_backup_read(struct cli_ctx *ctx);
+/* Runs `backup ls`. */
+int ctl_run_backup_ls(struct cli_ctx *ctx);
+/* Runs `backup log`. */
+int ctl_run_backup_log(struct cli_ctx *ctx);
+/* Runs `backup get`. */
+int ctl_run_backup_get(struct cli_ctx *ctx);
+/* Runs `backup check`. */
+int ctl_run_backup_check(struct cli_ctx *ctx);
+/* Runs `backup serve`. */
+int ctl_run_backup_serve(struct cli_ctx *ctx);
 
 #endif

@@ -1,115 +1,322 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Runs the commands of backup_cmds.def under cairnctl, where the repository defaults to the
- * cluster's. With a URL, they need no cluster.
+ * The commands `backup ls`, `log`, `get` and `check`. They read the repository that a server with
+ * --backup-to has written. Only `check` writes to it, to record its result.
  */
+#include <inttypes.h>
+
+#include "backup/recovery/fetch.h"
+#include "base/gocompat.h"
+#include "base/log.h"
 #include "ctl/backup.h"
-
+#include "ctl/backup_cmd.h"
 #include "ctl/decode.h"
-#include "utl/backup_cmd.h"
-#include "utl/cmds.h"
+#include "kube/state.h"
 #include "utl/utl.h"
-#include "os/os.h"
+#include "wire/kv.h"
 
-enum { UPLOAD_WAIT_MS = 5000 };
+const struct cli_flag ctl_backup_get_flags[] = {
+    {"to", 0, CLI_STRING, "latest", BACKUP_CMD_TO_HELP},
+    BACKUP_CMD_TIMELINE_FLAG,
+    {"without-auth", 0, CLI_BOOL, NULL, "disable authentication in the snapshot file"},
+    {.name = NULL},
+};
 
-/* cairnutl took the decryption key as --key.  Here that is the TLS key, which is useless without a
- * certificate, so there is no ambiguity. */
-static void adopt_key_flag(struct cli_ctx *ctx)
+const struct cli_flag ctl_backup_log_flags[] = {
+    BACKUP_CMD_TIMELINE_FLAG,
+    {"prefix", 0, CLI_BOOL, NULL,
+     "show all keys that start with the argument; implied if it ends with /"},
+    {"deletions", 0, CLI_BOOL, NULL, "show only deletions"},
+    {"limit", 0, CLI_INT, "20", "maximum number of changes to show"},
+    {"diff", 0, CLI_BOOL, NULL, "show what each change did, with Kubernetes objects as YAML"},
+    {"show-secrets", 0, CLI_BOOL, NULL, "with --diff, show the data of Secrets"},
+    {"show-managed-fields", 0, CLI_BOOL, NULL, "with --diff, show metadata.managedFields"},
+    {.name = NULL},
+};
+
+const struct cli_flag ctl_backup_check_flags[] = {
+    BACKUP_CMD_TIMELINE_FLAG,
+    {"file", 0, CLI_STRING, "backup-check.tmp",
+     "temporary file for the restored database; removed afterward"},
+    {.name = NULL},
+};
+
+static int cmd_open(struct backup_cmd *c, struct cli_ctx *ctx, size_t url_arg_index)
 {
-    const char *cert = os_getenv("ETCDCTL_CERT");
-    if (cli_is_changed(ctx, "key") && !cli_is_changed(ctx, "cert") &&
-        !cli_is_changed(ctx, "backup-key") && (cert == NULL || cert[0] == '\0')) {
-        struct cli_value *key = cli_value_find(ctx, "key");
-        *cli_value_find(ctx, "backup-key") = (struct cli_value){
-            .flag = cli_value(ctx, "backup-key")->flag, .is_changed = true, .text = key->text};
-        *key = (struct cli_value){.flag = key->flag};
-    }
+    struct ctl *ctl = ctl_of(ctx);
+    *c = (struct backup_cmd){
+        .env = ctl->env, .ctx = ctx, .out = &ctl->out, .error = &ctl->fail.text};
+    return backup_cmd_open(c, url_arg_index);
 }
 
-static void append_argument(struct cli_ctx *ctx, struct slice text)
+/* ---- ls ---- */
+
+enum { LS_LABEL_WIDTH = 11, LOG_LABEL_WIDTH = 6 };
+
+static void print_point(struct buf *out, const char *label, int label_width, int64_t revision,
+                        int64_t time_s)
 {
-    struct slice *args = arena_alloc(&ctx->arena, (ctx->arg_count + 1) * sizeof(*args));
-    for (size_t i = 0; i < ctx->arg_count; i++) {
-        args[i] = ctx->args[i];
-    }
-    args[ctx->arg_count++] = slice_cstr(cli_cstr(ctx, text));
-    ctx->args = args;
+    char time[BACKUP_RFC3339_BYTES];
+    backup_time_rfc3339(time_s, time);
+    buf_printf(out, "  %-*s  %s  revision %" PRId64, label_width, label, time, revision);
 }
 
-static int use_cluster_repository(struct ctl *c, struct ctl_backup *b, bool needs_newest)
+static void print_newest(struct buf *out, const struct backup_list *l)
 {
-    const struct backup_status *s = &b->status;
-    int rc = ctl_backup_poll(b, false, 0);
-    if (rc != 0) {
-        return rc;
+    int64_t revision, time_s;
+    struct buf error = BUF_INIT;
+    if (backup_list_newest(l, &revision, &time_s, &error) == 0) {
+        print_point(out, "newest", LS_LABEL_WIDTH, revision, time_s);
+    } else {
+        buf_printf(out, "  %s", buf_cstr(&error));
     }
-    /* One member may have a mistyped path. The uploader's path is the one that most members use. */
-    const struct backup_report *r =
-        s->uploader != NULL && s->uploader->url.len > 0 ? s->uploader : &s->reports[0];
-    if (r->location.len == 0 && !slice_has_prefix(r->url, SLICE_LIT("file://"))) {
-        return cli_fail(&c->fail, CLI_RC_ERROR,
-                        "the member did not report its repository's endpoint");
+    buf_append_byte(out, '\n');
+    buf_deinit(&error);
+}
+
+static int print_timeline(struct backup_cmd *c, const struct backup_timeline_info *info)
+{
+    struct buf *out = c->out;
+    struct backup_list l;
+    char name[BACKUP_NAME_BYTES];
+    int err = backup_fetch_list(&c->fetch, info->timeline,
+                                (struct backup_target){.kind = BACKUP_LATEST}, &l, c->error);
+    if (err != 0) {
+        return err;
     }
-    append_argument(c->cli, r->location.len > 0 ? r->location : r->url);
-    /* A recent time can be restored only after the next upload. If that fails, the restore plan
-     * reports it. */
-    if (needs_newest) {
-        (void)!ctl_backup_await(b, 0, UPLOAD_WAIT_MS);
-        c->fail.rc = 0;
-        buf_clear(&c->fail.text);
+    backup_timeline_name(&info->timeline, name);
+    buf_printf(out, "timeline %" PRIu32 " (%s)\n", info->timeline.number, name);
+    if (info->has_origin && info->origin.parent.number != 0) {
+        backup_timeline_name(&info->origin.parent, name);
+        buf_printf(out, "  parent       %s", name);
+        if (info->origin.revision != 0) {
+            buf_printf(out, " at revision %" PRId64, info->origin.revision);
+        }
+        buf_append_byte(out, '\n');
     }
+    for (size_t i = 0; i < l.base_count; i++) {
+        const struct backup_base *base = &l.bases[i].name;
+        print_point(out, "base backup", LS_LABEL_WIDTH, base->revision, base->time_s);
+        buf_printf(out, ", %" PRId64 " bytes", l.bases[i].bytes);
+        if (base->piece < base->piece_count) {
+            buf_printf(out, ", incomplete: %u of %u parts", base->piece, base->piece_count);
+        }
+        buf_append_byte(out, '\n');
+    }
+    if (info->revision > 0) {
+        print_newest(out, &l);
+    }
+    backup_list_deinit(&l);
     return 0;
 }
 
-int ctl_backup_prepare(struct ctl *c, size_t url_index)
+int ctl_run_backup_ls(struct cli_ctx *ctx)
 {
-    struct client *client;
-    const struct cli_value *to = cli_value_find(c->cli, "to");
-    bool is_relative = to != NULL && slice_has_prefix(to->text, SLICE_LIT("-"));
-    const struct cli_value *diff = cli_value_find(c->cli, "diff");
-    adopt_key_flag(c->cli);
-    int rc = ctl_apply_env(c);
-    utl_log_plainly(LOG_INFO);
-    if (rc == 0 && backup_cmd_resolve_time(c->env, c->cli, &c->fail.text) != 0) {
-        rc = CLI_RC_BAD_ARGS;
-    }
-    if (rc == 0 && !backup_cmd_has_auth_key_setting(c->cli)) {
-        rc = ctl_apply_config_backup_key(c);
-    }
-    if (rc != 0 || c->cli->arg_count != url_index || backup_cmd_has_url_variable()) {
+    struct backup_cmd c;
+    int rc = ctl_backup_prepare(ctl_of(ctx), 0);
+    if (rc != 0) {
         return rc;
     }
-    rc = ctl_connect(c, &client);
-    if (rc == 0) {
-        struct ctl_backup *b = ctl_backup_create(c, client, true);
-        rc = use_cluster_repository(c, b, is_relative || (diff != NULL && diff->bool_value));
-        ctl_backup_destroy(b);
-        client_destroy(client);
+    int err = cmd_open(&c, ctx, 0);
+    for (size_t i = 0; err == 0 && i < c.timeline_count; i++) {
+        err = print_timeline(&c, &c.timelines[i]);
     }
-    if (rc != 0) {
-        buf_append_cstr(&c->advice, "  If the cluster is unavailable, pass the repository URL as "
-                                    "an argument: file:///... or s3://...\n");
+    if (err == 0 && c.timeline_count == 0) {
+        buf_append_cstr(c.out, "the repository contains no backup\n");
     }
-    return rc;
+    return backup_cmd_close(&c, err);
 }
 
-int ctl_run_backup_read(struct cli_ctx *ctx)
+/* ---- log ---- */
+
+enum { LIMIT_REACHED = 1 };
+
+struct key_log {
+    struct backup_cmd c;
+    struct backup_key_query query;
+    bool shows_puts;
+    int64_t lines;
+    int64_t limit;
+    /* Deletions in one revision share a line, which stays open until the next version. */
+    int64_t deleted_revision;
+    size_t deleted_count;
+};
+
+static void end_deletion_line(struct key_log *l)
 {
-    struct ctl *c = ctl_of(ctx);
-    const struct ctl_backup_reader *row = cli_cmd_of(ctx)->user_data;
-    int rc = ctl_backup_prepare(c, row->url_index);
+    if (l->deleted_count > 1) {
+        buf_printf(l->c.out, " and %zu more", l->deleted_count - 1);
+    }
+    buf_append_cstr(l->c.out, l->deleted_count > 0 ? "\n" : "");
+    l->deleted_count = 0;
+}
+
+static int print_version(struct key_log *l, const struct backup_key_version *v)
+{
+    static const char *const notes[] = {
+        [KUBE_OTHER] = "",
+        [KUBE_LIVE] = "",
+        [KUBE_TERMINATING] = ", terminating",
+        [KUBE_ENCRYPTED] = ", encrypted by Kubernetes",
+        [KUBE_CBOR] = "",
+    };
+    struct buf *out = l->c.out;
+    struct wire_kv kv;
+    int err = wire_kv_decode(v->record, &kv);
+    if (err != 0) {
+        return err;
+    }
+    print_point(out, v->rev.is_tombstone ? "delete" : "put", LOG_LABEL_WIDTH, v->rev.main,
+                v->time_s);
+    if (l->query.is_prefix) {
+        buf_append_cstr(out, ", ");
+        gocompat_quote(out, kv.key);
+    }
+    if (v->rev.is_tombstone) {
+        l->deleted_revision = v->rev.main;
+        l->deleted_count = 1;
+    } else {
+        buf_printf(out, ", version %" PRId64 ", %zu bytes%s\n", kv.version, kv.value.len,
+                   notes[kube_state_of(kv.value)]);
+    }
+    l->lines++;
+    return 0;
+}
+
+static int on_version(void *arg, const struct backup_key_version *v)
+{
+    struct key_log *l = arg;
+    if (!v->rev.is_tombstone && !l->shows_puts) {
+        return 0;
+    }
+    if (v->rev.is_tombstone && l->deleted_count > 0 && v->rev.main == l->deleted_revision) {
+        l->deleted_count++;
+        return 0;
+    }
+    end_deletion_line(l);
+    int err = l->lines < l->limit ? print_version(l, v) : LIMIT_REACHED;
+    bool can_line_grow = l->query.is_prefix && l->deleted_count > 0;
+    return err == 0 && l->lines == l->limit && !can_line_grow ? LIMIT_REACHED : err;
+}
+
+int ctl_run_backup_log(struct cli_ctx *ctx)
+{
+    struct key_log l = {.limit = cli_number(ctx, "limit"),
+                        .shows_puts = !cli_bool(ctx, "deletions")};
+    int rc = ctl_backup_prepare(ctl_of(ctx), 1);
     if (rc != 0) {
         return rc;
     }
-    if (row->run == utl_run_backup_log && cli_bool(ctx, "diff")) {
-        return ctl_backup_diff(c);
+    if (cli_bool(ctx, "diff")) {
+        return ctl_backup_diff(ctl_of(ctx));
     }
-    struct utl u = {.cli = ctx, .env = c->env, .out = c->out, .fail = c->fail};
-    ctx->user = &u;
-    rc = row->run(ctx);
-    ctx->user = c;
-    c->out = u.out;
-    c->fail = u.fail;
-    return rc;
+    if (backup_cmd_log_query(ctx, &l.query, &ctl_of(ctx)->fail.text) != 0) {
+        return CLI_RC_BAD_ARGS;
+    }
+    int err = cmd_open(&l.c, ctx, 1);
+    err = err != 0 ? err : backup_cmd_choose_timeline(&l.c);
+    err = err != 0 ? err
+                   : backup_key_history(&l.c.fetch, l.c.timelines[l.c.chosen].timeline, &l.query,
+                                        on_version, &l, l.c.error);
+    end_deletion_line(&l);
+    if (err == 0 || err == LIMIT_REACHED) {
+        backup_cmd_log_end(&l.c, &l.query, l.lines);
+    }
+    return backup_cmd_close(&l.c, err == LIMIT_REACHED ? 0 : err);
+}
+
+/* ---- get ---- */
+
+int ctl_run_backup_get(struct cli_ctx *ctx)
+{
+    struct backup_cmd c;
+    struct backup_point point;
+    if (ctx->arg_count == 0) {
+        return cli_fail(&ctl_of(ctx)->fail, CLI_RC_BAD_ARGS,
+                        "backup get requires the name of the snapshot file to create");
+    }
+    const char *path = cli_cstr(ctx, ctx->args[0]);
+    int rc = ctl_backup_prepare(ctl_of(ctx), 1);
+    if (rc != 0) {
+        return rc;
+    }
+    int err = cmd_open(&c, ctx, 1);
+    c.fetch.overrides.no_auth = cli_bool(ctx, "without-auth");
+    err = err != 0 ? err : backup_cmd_fetch_point(&c, path, &point);
+    err = err != 0 ? err : utl_db_append_checksum(c.env, path, c.error);
+    if (err == 0) {
+        backup_cmd_print_point(&c, &point, path);
+    }
+    return backup_cmd_close(&c, err);
+}
+
+/* ---- check ---- */
+
+static int verify_report(struct backup_cmd *c, const struct backup_verify_result *v)
+{
+    struct buf text = BUF_INIT;
+    int64_t now_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000;
+    const struct backup_timeline_info *info = &c->timelines[c->chosen];
+    if (v->outcome == BACKUP_DIFFERS && info->has_origin && !info->seal.is_accepted) {
+        return ERR_CORRUPT; /* the key is wrong, so do not record a failure */
+    }
+    int err = backup_verify_publish(&c->fetch, info->timeline, v, now_s, &text);
+    if (err != 0) { /* a user with read-only access still gets the result */
+        log_warn("cannot write the verification result to the repository; the members' status and "
+                 "metrics will not show it",
+                 LOG_STR("error", buf_cstr(&text)));
+    }
+    buf_deinit(&text);
+    if (v->outcome == BACKUP_EQUAL) {
+        buf_printf(c->out,
+                   "backup verified: the hash at revision %" PRId64
+                   " matches a majority of the members, and the change log is valid up to revision "
+                   "%" PRId64 "\n",
+                   v->quorum_hash.revision, v->revision);
+    } else if (v->outcome == BACKUP_INTACT) {
+        buf_printf(c->out,
+                   "all objects up to revision %" PRId64
+                   " are present and unchanged. Their content is encrypted and was not verified; "
+                   "add --backup-key to compare it with the members' hash\n",
+                   v->revision);
+    } else if (info->seal.has_hmac && c->fetch.trust.key_count == 0) {
+        buf_append_cstr(
+            c->error,
+            "; the members ignore this result, so repeat the check with the authentication key");
+    } else {
+        buf_append_cstr(c->error, err == 0 ? "; a running cluster reads this result within 10 "
+                                             "minutes and starts a new base backup"
+                                           : "");
+    }
+    return v->outcome == BACKUP_DIFFERS ? ERR_CORRUPT : 0;
+}
+
+/* Also accepts a single timeline without a complete base backup, so that verification can report
+ * what is missing. */
+static int check_choose(struct backup_cmd *c)
+{
+    int err = backup_cmd_choose_timeline(c);
+    if (err == ERR_NOT_FOUND && c->timeline_count == 1) {
+        buf_clear(c->error);
+        c->chosen = 0;
+        err = 0;
+    }
+    return err;
+}
+
+int ctl_run_backup_check(struct cli_ctx *ctx)
+{
+    struct backup_cmd c;
+    struct backup_verify_result v;
+    const char *file = cli_cstr(ctx, cli_text(ctx, "file"));
+    int rc = ctl_backup_prepare(ctl_of(ctx), 0);
+    if (rc != 0) {
+        return rc;
+    }
+    int err = cmd_open(&c, ctx, 0);
+    err = err != 0 ? err : check_choose(&c);
+    err =
+        err != 0 ? err : backup_verify(&c.fetch, c.timelines[c.chosen].timeline, file, &v, c.error);
+    err = err != 0 ? err : verify_report(&c, &v);
+    return backup_cmd_close(&c, err);
 }

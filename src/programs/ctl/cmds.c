@@ -5,7 +5,7 @@
  *
  * The order is etcdctl's, because the suggestions for a mistyped command follow it.
  */
-#include "utl/backup_cmd.h"
+#include "ctl/backup_cmd.h"
 #include "ctl/backup.h"
 #include "ctl/bootstrap.h"
 #include "ctl/call.h"
@@ -14,7 +14,6 @@
 #include "ctl/pki_cmd.h"
 #include "ctl/watch_req.h"
 #include "utl/utl.h"
-#include "utl/cmds.h"
 
 #define END                                                                                        \
     {                                                                                              \
@@ -527,24 +526,58 @@ static const struct cli_cmd backup_cmds[] = {
      .example = UNDELETE_EXAMPLE,
      .flags = ctl_undelete_flags,
      .run = ctl_run_backup_undelete},
-    {.use = "rollback [URL] --to {time or revision}",
-     .brief = "Revert all keys of the running cluster to a recovery point",
-     .detail = "Point-in-time recovery in place. Works like undelete --overwrite for all keys,\n"
-               "and also deletes keys that were created after the recovery point. Members, users,\n"
-               "roles and leases do not change, and revisions keep increasing.\n\n"
-               "The rollback is not atomic. Stop all writers first, especially Kubernetes API\n"
-               "servers, and start them again afterward. Without --apply, it is a dry run.",
-     .example = "# Show what a rollback by 10 minutes would change, and the exact time\n"
-                "@ backup rollback --to -10m\n"
-                "# Roll back to that time\n"
-                "@ backup rollback --to 2026-12-19T22:44:03Z --apply",
-     .flags = ctl_rollback_flags,
-     .run = ctl_run_backup_rollback},
-#define BACKUP_CMD(function, url_at, ...)                                                          \
-    {__VA_ARGS__, .run = ctl_run_backup_read,                                                      \
-     .user_data = &(const struct ctl_backup_reader){function, url_at}},
-#include "utl/backup_cmds.def"
-#undef BACKUP_CMD
+    {.use = "ls [URL]",
+     .brief = "List timelines, base backups and the newest recovery point",
+     .detail = "Lists each timeline with its base backups and its newest recovery point. You can\n"
+               "restore a base backup, or any later revision that the change log covers.",
+     .example = "@ backup ls file:///srv/backups/prod",
+     .run = ctl_run_backup_ls},
+    {.use = "log <key or prefix> [URL]",
+     .brief = "Show when keys were written and deleted, newest first",
+     .detail = "Lists the changes to a key or a prefix, newest first. Keys that were deleted in\n"
+               "the same revision share one line. `cairnctl backup log --diff` also shows the\n"
+               "changed lines. To restore a value, use `cairnctl backup undelete`.",
+     .example = "@ backup log /registry/namespaces/prod file:///srv/backups/prod\n"
+                "# Find the deletions under a prefix\n"
+                "@ backup log /registry/secrets/ file:///srv/backups/prod --prefix --deletions",
+     .flags = ctl_backup_log_flags,
+     .run = ctl_run_backup_log},
+    {.use = "get <filename> [URL]",
+     .brief = "Write a recovery point to a snapshot file",
+     .detail = "`snapshot restore` creates data directories from the file. It needs a revision\n"
+               "bump; see docs/how-to/etcd-commands.md#restore-the-continuous-backup.",
+     .example = "# Save the state of one hour ago\n"
+                "@ backup get snapshot.db file:///srv/backups/prod --to -1h",
+     .flags = ctl_backup_get_flags,
+     .run = ctl_run_backup_get},
+    {.use = "check [URL]",
+     .brief = "Verify that the backup can be restored",
+     .detail =
+         "Restores the backup to a temporary file and compares it with the hash that the\n"
+         "members recorded. Needs as much free disk space as the database. Exits with status\n"
+         "0 if the hashes match.\n\n"
+         "For an encrypted backup without --backup-key, checks only that all objects are\n"
+         "present and unchanged.",
+     .example = "@ backup check file:///srv/backups/prod\n"
+                "# Verify the content of an encrypted backup\n"
+                "@ backup check s3://backups/prod --backup-key backup-key.pem",
+     .flags = ctl_backup_check_flags,
+     .run = ctl_run_backup_check},
+    {.use = "serve [URL] --to {time or revision}",
+     .old_name = "mount",
+     .brief = "Serve a recovery point read-only for inspection",
+     .detail =
+         "Restores a temporary copy of a recovery point and serves it read-only. Ctrl-C stops\n"
+         "the server and removes the copy. The server listens on a private Unix socket unless\n"
+         "--listen sets a TCP address. `get --rev` can read every revision since the base\n"
+         "backup of that recovery point.",
+     .example =
+         "# Serve the state of 10 minutes ago\n"
+         "@ backup serve file:///srv/backups/prod --to -10m\n"
+         "# In another terminal, use the endpoint that the command prints\n"
+         "cairnctl --endpoints unix://$PWD/backup-mount.tmp/copy/socket get --prefix /registry/",
+     .flags = ctl_backup_serve_flags,
+     .run = ctl_run_backup_serve},
     END,
 };
 
@@ -635,10 +668,11 @@ static const struct cli_cmd root_cmds[] = {
      .run = ctl_run_top,
      .is_cairn_only = true},
     {.use = "backup <subcommand>",
-     .brief = "Manage the continuous backup and restore from it",
+     .brief = "Inspect and verify the continuous backup, and recover keys from it",
      .detail = "Continuous backup, point-in-time recovery and disaster recovery. Without a URL\n"
                "argument, the commands use CAIRN_BACKUP_TO or, if it is not set, the cluster's\n"
-               "repository. With a URL, only undelete and rollback need a running cluster.",
+               "repository. With a URL, ls, log, get, check and serve need no running cluster.\n"
+               "To restore the whole cluster, use `cairnctl restore`.",
      .example = "@ backup status",
      .persistent = backup_flags,
      .group = "cluster",

@@ -20,7 +20,7 @@
 #include "membership/join_list.h"
 #include "os/os.h"
 #include "os/user_file.h"
-#include "utl/settings.h"
+#include "ctl/settings.h"
 
 #define VARIABLE "CAIRNCTL_CONFIG"
 

@@ -165,7 +165,6 @@ MUST_USE int ctl_require_args(struct ctl *c, size_t n, const char *text);
 extern const struct cli_cmd ctl_root;
 extern const struct cli_group ctl_groups[];
 extern const struct cli_flag ctl_undelete_flags[];
-extern const struct cli_flag ctl_rollback_flags[];
 /* The flags of restore.c. */
 extern const struct cli_flag ctl_restore_flags[];
 extern const struct cli_flag ctl_rejoin_flags[];
@@ -229,8 +228,6 @@ int ctl_run_backup_status(struct cli_ctx *ctx);
 int ctl_run_backup_wait(struct cli_ctx *ctx);
 /* Runs `backup undelete`. */
 int ctl_run_backup_undelete(struct cli_ctx *ctx);
-/* Runs `backup rollback`. */
-int ctl_run_backup_rollback(struct cli_ctx *ctx);
 /* Runs `restore`. */
 int ctl_run_restore(struct cli_ctx *ctx);
 /* Runs `rejoin`. */

@@ -65,7 +65,7 @@ static void explain(struct ctl *c, const struct client *client, struct slice ser
         buf_append_cstr(
             &c->advice,
             "  This endpoint is etcd or a proxy; only a Cairn member has this feature.\n"
-            "  The `cairnutl backup` commands need no running member.\n");
+            "  With a URL, `cairnctl backup ls` and `get` need no running member.\n");
     }
 }
 

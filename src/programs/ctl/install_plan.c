@@ -12,7 +12,7 @@
 #include "os/os.h"
 #include "startup/identity.h"
 #include "startup/inspect.h"
-#include "utl/settings.h"
+#include "ctl/settings.h"
 
 #define ETCD_SETTINGS_FILE "/etc/default/etcd"
 #define PLAIN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/.,:=_-+@"

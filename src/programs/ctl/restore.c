@@ -19,7 +19,7 @@
 #include "ctl/service.h"
 #include "os/os.h"
 #include "startup/manual_restore.h"
-#include "utl/backup_cmd.h"
+#include "ctl/backup_cmd.h"
 
 enum { ANSWER_BYTES_MAX = 256 };
 enum answer { ANSWER_NONE, ANSWER_YES, ANSWER_NO };

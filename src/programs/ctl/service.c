@@ -9,7 +9,7 @@
 #include "config/sources.h"
 #include "ctl/pki_cmd.h"
 #include "os/os.h"
-#include "utl/settings.h"
+#include "ctl/settings.h"
 
 #define PRINT_VARIABLES "/usr/bin/env -0"
 #define PRINT_ARGUMENTS "/usr/bin/printf %s\\0"

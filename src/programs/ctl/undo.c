@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Plans and encodes the transactions of `backup undelete` and `backup rollback`.
+ * Plans and encodes the transactions of `backup undelete`.
  */
 #include "ctl/undo.h"
 
@@ -73,24 +73,18 @@ static void step_add(struct undo_plan *p, enum undo_kind kind, const struct wire
         .key = slice_make(arena_strndup(&p->arena, kv->key.data, kv->key.len), kv->key.len),
         .create_rev = kv->create_revision,
         .expected_mod_rev = expected_mod_rev,
-        .bytes = kv->key.len + (kind == UNDO_DELETE ? 0 : kv->value.len),
+        .bytes = kv->key.len + kv->value.len,
     };
     p->kind_counts[kind]++;
 }
 
 void undo_compare(struct undo_plan *p, const struct wire_kv *old, const struct wire_kv *current)
 {
-    ensure(old != NULL || current != NULL);
-    ensure(old == NULL || current == NULL || slice_equal(old->key, current->key));
-    if (old == NULL && p->scope != UNDO_ALL) {
-        return;
-    }
-    if (old != NULL && current != NULL && slice_equal(old->value, current->value)) {
+    ensure(current == NULL || slice_equal(old->key, current->key));
+    if (current != NULL && slice_equal(old->value, current->value)) {
         p->unchanged++;
-    } else if ((old != NULL && old->lease != 0) || (current != NULL && current->lease != 0)) {
+    } else if (old->lease != 0 || (current != NULL && current->lease != 0)) {
         p->leased++;
-    } else if (old == NULL) {
-        step_add(p, UNDO_DELETE, current, current->mod_revision);
     } else if (current == NULL) {
         step_add(p, UNDO_ADD, old, 0);
     } else {
@@ -101,15 +95,14 @@ void undo_compare(struct undo_plan *p, const struct wire_kv *old, const struct w
 static int compare_steps(const void *a, const void *b)
 {
     const struct undo_step *x = a, *y = b;
-    static const int phases[UNDO_KINDS] = {[UNDO_DELETE] = 1, [UNDO_KEEP] = 2, [UNDO_BLOCKED] = 2};
-    if (phases[x->kind] != phases[y->kind]) {
-        return phases[x->kind] - phases[y->kind];
+    if ((x->kind < UNDO_KEEP) != (y->kind < UNDO_KEEP)) {
+        return x->kind < UNDO_KEEP ? -1 : 1;
     }
     if (x->stage != y->stage) {
         return x->stage < y->stage ? -1 : 1;
     }
     if (x->create_rev != y->create_rev) {
-        return (x->create_rev < y->create_rev) == (x->kind == UNDO_DELETE) ? 1 : -1;
+        return x->create_rev < y->create_rev ? -1 : 1;
     }
     return slice_compare(x->key, y->key);
 }
@@ -128,7 +121,7 @@ size_t undo_plan_writes(const struct undo_plan *p)
 
 void undo_step_format(const struct undo_step *s, struct buf *out)
 {
-    static const char signs[UNDO_KINDS] = {'+', '~', '-', '!', '!'};
+    static const char signs[UNDO_KINDS] = {'+', '~', '!', '!'};
     struct buf quoted = BUF_INIT;
     gocompat_quote(&quoted, s->key);
     bool is_plain = quoted.len == s->key.len + 2 && memchr(s->key.data, ' ', s->key.len) == NULL;
@@ -138,7 +131,7 @@ void undo_step_format(const struct undo_step *s, struct buf *out)
         buf_append_cstr(out, "  skipped: it exists with a different value");
     } else if (s->kind == UNDO_BLOCKED) {
         buf_append_cstr(out, "  skipped: another object has its address");
-    } else if (s->kind != UNDO_DELETE) {
+    } else {
         buf_printf(out, "  %zu bytes", s->bytes - s->key.len);
     }
     buf_append_byte(out, '\n');
@@ -174,10 +167,7 @@ void undo_txn_encode(const struct undo_step *steps, const struct slice *values, 
                                             .key = key,
                                             .operand_field = COMPARE_MOD_FIELD,
                                             .number = steps[i].expected_mod_rev};
-        success[i] =
-            steps[i].kind == UNDO_DELETE
-                ? (struct wire_op){.kind = WIRE_OP_DELETE, .del = {.key = key}}
-                : (struct wire_op){.kind = WIRE_OP_PUT, .put = {.key = key, .value = values[i]}};
+        success[i] = (struct wire_op){.kind = WIRE_OP_PUT, .put = {.key = key, .value = values[i]}};
         failure[i] =
             (struct wire_op){.kind = WIRE_OP_RANGE, .range = {.key = key, .keys_only = true}};
     }

@@ -2,18 +2,16 @@
  *
  * Plans the transactions that revert keys to an earlier state. It does no I/O.
  *
- * The caller passes both states in key order, and each key is compared by value:
+ * The caller passes each key of the old state, which is compared by value:
  *
  *     old  current
  *      v     -      add
  *      v     w      change back, or keep (UNDO_MISSING)
  *      v     v      unchanged
- *      -     w      delete (only with UNDO_ALL)
  *
  * Steps run by stage (undo_kube.h), and within a stage in order of creation.
- * Deletions come last, in reverse order. Keys with leases are
- * skipped: an expired lease cannot be restored, and a live one belongs to the client that renews
- * it.
+ * Keys with leases are skipped: an expired lease cannot be restored, and a live one belongs to the
+ * client that renews it.
  *
  * Other clients may write meanwhile, so each transaction compares the mod revisions that were
  * observed. If one differs, nothing is written, and the response identifies the key. An interrupted
@@ -45,17 +43,16 @@ struct slice undo_match_prefix(struct slice pattern);
 enum undo_scope {
     UNDO_MISSING, /* keys that no longer exist */
     UNDO_CHANGED, /* keys that have another value */
-    UNDO_ALL,     /* keys that the old state lacks */
 };
 
 /* The last two are never executed. UNDO_KEEP reports a changed key that is out of scope, and
  * UNDO_BLOCKED one that would conflict with another object. */
-enum undo_kind { UNDO_ADD, UNDO_CHANGE, UNDO_DELETE, UNDO_KEEP, UNDO_BLOCKED, UNDO_KINDS };
+enum undo_kind { UNDO_ADD, UNDO_CHANGE, UNDO_KEEP, UNDO_BLOCKED, UNDO_KINDS };
 
 struct undo_step {
     enum undo_kind kind;
     struct slice key;
-    int64_t create_rev;         /* of the old key, or of the key to delete */
+    int64_t create_rev;         /* of the old key */
     int64_t expected_mod_rev;   /* in the cluster; 0 if the key does not exist */
     size_t bytes;               /* key plus value */
     struct undo_object *object; /* NULL unless it is a Kubernetes object */
@@ -78,8 +75,8 @@ struct undo_plan {
 void undo_plan_init(struct undo_plan *p, enum undo_scope scope);
 /* Frees the plan and its copies of the keys. */
 void undo_plan_deinit(struct undo_plan *p);
-/* Compares the old and the current version of one key, and adds a step if needed. NULL means that
- * the key does not exist in that state. */
+/* Compares the old and the current version of one key, and adds a step if needed. `current` is
+ * NULL if the key no longer exists. */
 void undo_compare(struct undo_plan *p, const struct wire_kv *old, const struct wire_kv *current);
 /* Puts the steps in execution order, followed by those that are skipped. Call it after the last
  * undo_compare. */
@@ -93,8 +90,7 @@ void undo_step_format(const struct undo_step *s, struct buf *out);
 
 /* Returns how many leading steps fit into one transaction: at least 1 if count > 0. */
 size_t undo_batch_size(const struct undo_step *steps, size_t count);
-/* Appends the TxnRequest for a batch. values[i] is the value to write for steps[i], and is ignored
- * for deletions. */
+/* Appends the TxnRequest for a batch. values[i] is the value to write for steps[i]. */
 void undo_txn_encode(const struct undo_step *steps, const struct slice *values, size_t count,
                      struct buf *out);
 /* After a transaction whose comparisons failed, moves the steps whose keys have changed to the end,

@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `backup undelete` and `backup rollback`: revert keys of a running cluster to a recovery point.
+ * `backup undelete`: reverts keys of a running cluster to a recovery point.
  *
  * After a mistaken `kubectl delete namespace`, the cluster is healthy, and a full restore would
- * discard everything written since. These commands use ordinary transactions instead, so there is
- * no restart, IDs stay the same, and watchers see normal events. They compare both states
- * (ctl/undo.h) and print the plan, and --apply executes it. An interrupted run can be repeated,
+ * discard everything written since. This command uses ordinary transactions instead, so there is
+ * no restart, IDs stay the same, and watchers see normal events. It compares both states
+ * (ctl/undo.h) and prints the plan, and --apply executes it. An interrupted run can be repeated,
  * because keys that are already reverted compare as equal.
  *
  * Tests: test/e2e/backup_undo_test.py.
@@ -31,18 +31,6 @@ enum { STAGE_PAUSE_MS = 1500 };
 #define CONTROLLERS_LEASE "leases/kube-system/kube-controller-manager"
 enum { LEASE_WATCH_MS = 6000, LEASE_POLL_MS = 500 };
 
-#define POINT_FLAGS                                                                                \
-    BACKUP_CMD_TIMELINE_FLAG,                                                                      \
-        {"kube-prefix", 0, CLI_STRING, KUBE_KEY_ROOT, "the --etcd-prefix of kube-apiserver"},      \
-        {"controllers-stopped", 0, CLI_BOOL, NULL,                                                 \
-         "confirm that every kube-controller-manager is stopped"},                                 \
-        {"dir", 0, CLI_STRING, "backup-undo.tmp",                                                  \
-         "temporary directory for a copy of the database; removed afterward"},                     \
-    {                                                                                              \
-        "apply", 0, CLI_BOOL, NULL,                                                                \
-            "apply the changes; without this flag, the command is a dry run"                       \
-    }
-
 const struct cli_flag ctl_undelete_flags[] = {
     {"namespace", 'n', CLI_STRING, NULL,
      "restore this Kubernetes namespace and its objects, as they were before its deletion began or "
@@ -57,13 +45,13 @@ const struct cli_flag ctl_undelete_flags[] = {
      "select keys that match this pattern: * matches any text, including /, and ? matches one "
      "byte"},
     {"overwrite", 0, CLI_BOOL, NULL, "also revert keys that exist with a different value"},
-    POINT_FLAGS,
-    {.name = NULL},
-};
-
-const struct cli_flag ctl_rollback_flags[] = {
-    {"to", 0, CLI_STRING, NULL, BACKUP_CMD_TO_HELP, .is_required = true},
-    POINT_FLAGS,
+    BACKUP_CMD_TIMELINE_FLAG,
+    {"kube-prefix", 0, CLI_STRING, KUBE_KEY_ROOT, "the --etcd-prefix of kube-apiserver"},
+    {"controllers-stopped", 0, CLI_BOOL, NULL,
+     "confirm that every kube-controller-manager is stopped"},
+    {"dir", 0, CLI_STRING, "backup-undo.tmp",
+     "temporary directory for a copy of the database; removed afterward"},
+    {"apply", 0, CLI_BOOL, NULL, "apply the changes; without this flag, the command is a dry run"},
     {.name = NULL},
 };
 
@@ -90,23 +78,20 @@ struct undo {
 
 static bool is_wanted(const struct undo *u, struct slice key)
 {
-    bool is_all = u->prefix.len == 0 && u->match.len == 0 && u->key.len == 0;
-    return is_all || (u->prefix.len > 0 && slice_has_prefix(key, u->prefix)) ||
+    return (u->prefix.len > 0 && slice_has_prefix(key, u->prefix)) ||
            (u->match.len > 0 && undo_match(u->match, key)) ||
            (u->key.len > 0 && slice_equal(u->key, key)) ||
            (u->ns.len > 0 && slice_equal(u->ns, kube_key_parse(u->kube.root, key).ns));
 }
 
-/* Plans one key. NULL means that it does not exist in that state. */
+/* Plans one key. `current` is NULL if the key no longer exists. */
 static void key_compare(struct undo *u, const struct wire_kv *old, const struct wire_kv *current)
 {
     struct undo_plan *p = &u->plan;
     size_t at = p->count;
-    if (old != NULL || is_wanted(u, current->key)) {
-        undo_compare(p, old, current);
-    }
+    undo_compare(p, old, current);
     struct undo_step *step = p->count > at && p->steps[at].kind != UNDO_KEEP ? &p->steps[at] : NULL;
-    const struct wire_kv *result = step != NULL && old != NULL ? old : current;
+    const struct wire_kv *result = step != NULL ? old : current;
     if (result != NULL) {
         undo_kube_add(&u->kube, p, result, step);
         u->terminating += p->count > at && kube_state_of(result->value) == KUBE_TERMINATING;
@@ -119,7 +104,7 @@ static int compare_new_keys(struct undo *u, struct slice key, bool is_end)
 {
     int rc = 0;
     while (rc == 0 && u->next != NULL && (is_end || slice_compare(u->next->key, key) < 0)) {
-        key_compare(u, NULL, u->next);
+        undo_kube_add(&u->kube, &u->plan, u->next, NULL);
         rc = ctl_range_pager_next(&u->current, &u->next);
     }
     return rc;
@@ -179,12 +164,8 @@ static void show(struct undo *u)
         }
     }
     buf_append_slice(&c->out, buf_slice(&u->kube.summary));
-    buf_printf(&c->out, "%zu to add, %zu to revert, ", p->kind_counts[UNDO_ADD],
-               p->kind_counts[UNDO_CHANGE]);
-    if (p->scope == UNDO_ALL) {
-        buf_printf(&c->out, "%zu to delete, ", p->kind_counts[UNDO_DELETE]);
-    }
-    buf_printf(&c->out, "%zu unchanged\n", p->unchanged);
+    buf_printf(&c->out, "%zu to add, %zu to revert, %zu unchanged\n", p->kind_counts[UNDO_ADD],
+               p->kind_counts[UNDO_CHANGE], p->unchanged);
     if (p->leased > 0) {
         buf_printf(&c->out, "%zu skipped because they have leases\n", p->leased);
     }
@@ -194,7 +175,7 @@ static void show(struct undo *u)
                    "revert them\n",
                    p->kind_counts[UNDO_KEEP]);
     }
-    if (u->terminating > 0 && p->scope != UNDO_ALL) {
+    if (u->terminating > 0) {
         buf_printf(&c->out,
                    "warning: %zu of these keys will have a deletionTimestamp, so Kubernetes will "
                    "delete them again. See docs/how-to/undelete.md#what-can-go-wrong\n",
@@ -251,8 +232,7 @@ static bool controllers_explain(struct undo *u)
                    "ones, because their namespace exists or must be written first\n",
                    u->kube.replaceable);
     }
-    return is_unordered ||
-           (u->kube.replaceable > 0 && (u->ns.len > 0 || u->plan.scope == UNDO_ALL));
+    return is_unordered || (u->kube.replaceable > 0 && u->ns.len > 0);
 }
 
 #define STOP_CONTROLLERS                                                                           \
@@ -317,22 +297,20 @@ static int txn_send(struct undo *u, const struct undo_step *steps, size_t count,
     struct mvcc_offline_record records[UNDO_TXN_OPS];
     struct slice values[UNDO_TXN_OPS] = {{NULL, 0}};
     struct buf body = BUF_INIT;
-    bool is_held[UNDO_TXN_OPS] = {false};
+    size_t held = 0;
     int err = 0;
-    for (size_t i = 0; err == 0 && i < count; i++) {
-        if (steps[i].kind != UNDO_DELETE) {
-            err = mvcc_offline_get(u->old.reader, steps[i].key, u->old.revision, &records[i]);
-            is_held[i] = err == 0;
-            values[i] = err == 0 ? records[i].kv.value : SLICE_NULL;
+    for (; held < count; held++) {
+        err = mvcc_offline_get(u->old.reader, steps[held].key, u->old.revision, &records[held]);
+        if (err != 0) {
+            break;
         }
+        values[held] = records[held].kv.value;
     }
     if (err == 0) {
         undo_txn_encode(steps, values, count, &body);
     }
-    for (size_t i = 0; i < count; i++) {
-        if (is_held[i]) {
-            mvcc_offline_release(&records[i]);
-        }
+    for (size_t i = 0; i < held; i++) {
+        mvcc_offline_release(&records[i]);
     }
     int rc = err != 0
                  ? cli_fail(&u->c->fail, CLI_RC_ERROR, "cannot read the restored database: %s",
@@ -587,12 +565,5 @@ int ctl_run_backup_undelete(struct cli_ctx *ctx)
     }
     u.range = u.match.len > 0 ? undo_match_prefix(u.match) : u.prefix.len > 0 ? u.prefix : u.key;
     u.range = u.key.len > 0 ? common_prefix(u.range, u.key) : u.range;
-    return undo_run(&u);
-}
-
-int ctl_run_backup_rollback(struct cli_ctx *ctx)
-{
-    struct undo u = {.c = ctl_of(ctx)};
-    undo_plan_init(&u.plan, UNDO_ALL);
     return undo_run(&u);
 }

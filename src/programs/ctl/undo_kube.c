@@ -108,13 +108,11 @@ void undo_kube_add(struct undo_kube *k, struct undo_plan *p, const struct wire_k
     facts_read(p, o, kube_decode(&k->scratch, kv->value, 0, &problem));
     if (step != NULL) {
         step->object = o;
-        o->is_written = step->kind != UNDO_DELETE;
+        o->is_written = true;
         o->is_new = step->kind == UNDO_ADD;
     }
-    if (step == NULL || o->is_written) {
-        map_put(&k->by_uid, map_key_of(slice_cstr(o->uid)), o);
-        map_put(&k->by_key, id_of(o->key.resource, o->key.name), o);
-    }
+    map_put(&k->by_uid, map_key_of(slice_cstr(o->uid)), o);
+    map_put(&k->by_key, id_of(o->key.resource, o->key.name), o);
     for (const struct name *a = o->addresses; step == NULL && a != NULL; a = a->next) {
         map_put(&k->by_address, map_key_of(slice_cstr(a->text)), o);
     }
@@ -254,9 +252,8 @@ static void kinds_print(const struct undo_plan *p, struct buf *out)
     for (size_t i = 0; i <= p->count; i++) {
         const struct undo_object *o = i < p->count ? p->steps[i].object : NULL;
         if (kind != NULL && (i == p->count || (o != NULL && strcmp(kind, o->kind) != 0))) {
-            buf_append_cstr(out, out->len == 0 ? "     ADD  REVERT  DELETE  KIND\n" : "");
-            buf_printf(out, "%8zu%8zu%8zu  %s\n", counts[UNDO_ADD], counts[UNDO_CHANGE],
-                       counts[UNDO_DELETE], kind);
+            buf_append_cstr(out, out->len == 0 ? "     ADD  REVERT  KIND\n" : "");
+            buf_printf(out, "%8zu%8zu  %s\n", counts[UNDO_ADD], counts[UNDO_CHANGE], kind);
             memset(counts, 0, sizeof(counts));
         }
         if (o != NULL) {
@@ -271,7 +268,7 @@ void undo_kube_finish(struct undo_kube *k, struct undo_plan *p, bool is_complete
     struct buf losses = BUF_INIT;
     for (size_t i = 0; i < p->count; i++) {
         struct undo_object *o = p->steps[i].object;
-        if (o != NULL && o->is_written && is_blocked(k, o, &losses)) {
+        if (o != NULL && is_blocked(k, o, &losses)) {
             p->kind_counts[p->steps[i].kind]--;
             p->kind_counts[p->steps[i].kind = UNDO_BLOCKED]++;
             o->is_written = false;

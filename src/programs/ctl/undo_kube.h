@@ -37,7 +37,7 @@ struct undo_kube {
 void undo_kube_init(struct undo_kube *k, struct slice root);
 /* Frees the state. */
 void undo_kube_deinit(struct undo_kube *k);
-/* Records an object: the one that `step` writes or deletes, or with NULL, one that stays as it is. */
+/* Records an object: the one that `step` writes, or with NULL, one that stays as it is. */
 void undo_kube_add(struct undo_kube *k, struct undo_plan *p, const struct wire_kv *kv,
                    struct undo_step *step);
 /* Sets the stage of every step, and turns a step that would duplicate the address of a Service into

@@ -59,7 +59,7 @@ static bool has_disk_space(struct child *c)
     if (!is_enough) {
         log_warn(
             "backup verification postponed: it needs free disk space of three times the database "
-            "size; retrying later, or run `cairnutl backup check` on another machine",
+            "size; retrying later, or run `cairnctl backup check` on another machine",
             LOG_STR("path", dir), LOG_U64("free", free_bytes), LOG_U64("database", st.size));
     }
     mem_free(db);
@@ -72,7 +72,7 @@ static bool limit_memory(void)
     uint64_t bytes = os_memory_available() / 2;
     if (bytes < MEMORY_MIN_BYTES) {
         log_warn("backup verification postponed: not enough free memory; retrying later, or run "
-                 "`cairnutl backup check` on another machine",
+                 "`cairnctl backup check` on another machine",
                  LOG_U64("free", 2 * bytes));
         return false;
     }

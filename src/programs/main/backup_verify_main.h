@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * `cairn backup-check TIMELINE FILE`: the child process that a member starts to verify its backup
- * with a trial restore. Operators use `cairnutl backup check` instead.
+ * with a trial restore. Operators use `cairnctl backup check` instead.
  */
 #ifndef MAIN_BACKUP_VERIFY_MAIN_H
 #define MAIN_BACKUP_VERIFY_MAIN_H

@@ -58,7 +58,7 @@ static void on_timer(struct env_timer *t)
     if (status.signo != 0) {
         struct buf text = BUF_INIT;
         os_exit_text(&status, &text);
-        log_warn("backup verification was killed, possibly for lack of memory; run `cairnutl "
+        log_warn("backup verification was killed, possibly for lack of memory; run `cairnctl "
                  "backup check` on another machine",
                  LOG_STR("status", buf_cstr(&text)));
         buf_deinit(&text);

@@ -206,11 +206,10 @@ static void unusable_database(const struct startup_error *f, struct buf *problem
     buf_printf(problem, "the database in %s is unusable", f->data_dir);
     buf_printf(next,
                "if this is the only member, restore it from its backup: rename %s%s%s and keep the "
-               "files, run `cairnutl backup restore '%s' --name %s --data-dir %s%s%s` as the "
-               "member's user, and start the member. If the cluster has other members, follow the "
-               "advice in the error instead",
-               f->data_dir, has_wal_dir ? " and " : "", f->wal_dir, f->backup_to, f->name,
-               f->data_dir, has_wal_dir ? " --wal-dir " : "", f->wal_dir);
+               "files, run `cairnctl backup get point.db '%s'`, and restore that file as in "
+               "docs/how-to/etcd-commands.md#restore-the-continuous-backup. If the cluster has "
+               "other members, follow the advice in the error instead",
+               f->data_dir, has_wal_dir ? " and " : "", f->wal_dir, f->backup_to);
 }
 
 static void unreadable_wal(const struct startup_error *f, struct buf *problem, struct buf *next)

@@ -255,24 +255,7 @@ static const struct cli_cmd check_cmds[] = {
     {.use = NULL},
 };
 
-static const struct cli_cmd backup_cmds[] = {
-#define BACKUP_CMD(function, url_at, ...) {__VA_ARGS__, .run = function},
-#include "utl/backup_cmds.def"
-#undef BACKUP_CMD
-    {.use = NULL},
-};
-
 static const struct cli_cmd root_cmds[] = {
-    {.use = "backup <subcommand>",
-     .brief = "Inspect, verify and restore a continuous backup",
-     .example = "@ backup ls file:///srv/backups/prod",
-     .detail =
-         "Reads a backup repository, for disaster recovery or point-in-time recovery. No running "
-         "cluster is needed. Without a URL argument, the commands use CAIRN_BACKUP_TO. `cairnctl "
-         "backup` has the same commands, and also status, wait, undelete and rollback.",
-     .persistent = utl_backup_flags,
-     .subs = backup_cmds,
-     .is_cairn_only = true},
     {.use = "recover <data-dir> [filename]",
      .brief = "Recover from quorum loss with the data of a surviving member",
      .detail = "Without a filename, shows the last Raft entry of a stopped member, so that you can "
@@ -332,7 +315,7 @@ static const struct cli_cmd root_cmds[] = {
 
 const struct cli_cmd utl_root = {
     .use = "@",
-    .brief = "Offline administration of snapshot files, backups and data directories.",
+    .brief = "Offline administration of snapshot files and data directories.",
     .persistent = root_flags,
     .subs = root_cmds,
 };

@@ -28,12 +28,6 @@ struct utl {
 };
 
 extern const struct cli_cmd utl_root;
-extern const struct cli_flag utl_backup_flags[];
-extern const struct cli_flag utl_backup_check_flags[];
-extern const struct cli_flag utl_backup_get_flags[];
-extern const struct cli_flag utl_backup_log_flags[];
-extern const struct cli_flag utl_backup_restore_flags[];
-extern const struct cli_flag utl_backup_serve_flags[];
 extern const struct cli_flag utl_recover_flags[];
 
 /* `snapshot status`: checks a snapshot file and prints its hash, revision and size. */
@@ -42,18 +36,6 @@ int utl_run_snapshot_status(struct cli_ctx *ctx);
 int utl_run_snapshot_restore(struct cli_ctx *ctx);
 /* `defrag`: defragments the database of a stopped member. */
 int utl_run_defrag(struct cli_ctx *ctx);
-/* `backup check`: verifies a backup and records the result in the repository. */
-int utl_run_backup_check(struct cli_ctx *ctx);
-/* `backup ls`: lists timelines, base backups and the newest recovery points. */
-int utl_run_backup_ls(struct cli_ctx *ctx);
-/* `backup get`: writes a recovery point as a snapshot file. */
-int utl_run_backup_get(struct cli_ctx *ctx);
-/* `backup log`: lists the versions of one key, newest first. */
-int utl_run_backup_log(struct cli_ctx *ctx);
-/* `backup restore`: creates a data directory from a recovery point. */
-int utl_run_backup_restore(struct cli_ctx *ctx);
-/* `backup serve`: serves a recovery point read-only until SIGINT or SIGTERM. */
-int utl_run_backup_serve(struct cli_ctx *ctx);
 /* `recover`: inspects a stopped member, or writes all of its data as a snapshot. */
 int utl_run_recover(struct cli_ctx *ctx);
 /* `hashkv`: prints the hash of the key history in a database file. */

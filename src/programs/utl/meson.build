@@ -1,7 +1,6 @@
-utl_deps = [cli_dep, kube_dep, commit_dep, os_dep, backup_recovery_dep, restore_dep, node_dep]
+utl_deps = [cli_dep, commit_dep, os_dep, backup_recovery_dep, restore_dep, node_dep]
 utl_lib = static_library('cairn_utl',
-  files('backup.c', 'backup_cmd.c', 'cmds.c', 'db.c', 'defrag.c', 'migrate.c', 'serve.c',
-    'plain_log.c', 'recover.c', 'restore.c', 'settings.c', 'tmpdir.c'),
+  files('cmds.c', 'db.c', 'defrag.c', 'migrate.c', 'plain_log.c', 'recover.c', 'restore.c'),
   include_directories: inc, dependencies: utl_deps)
 utl_dep = declare_dependency(link_with: utl_lib, include_directories: inc,
   dependencies: utl_deps)

@@ -346,7 +346,7 @@ static int show_result(struct recover *r)
     show_certainty(r);
     buf_append_cstr(
         out, "\nIf this member was behind, a continuous backup may be newer. Compare with\n"
-             "`cairnutl backup ls URL`, and restore the backup if its revision is higher.\n");
+             "`cairnctl backup ls URL`, and restore the backup if its revision is higher.\n");
     show_preparation(r);
     int err = put_commands(r, out);
     buf_append_cstr(out, "\nThen make the members' user the owner of the new directories, and "

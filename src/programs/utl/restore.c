@@ -105,7 +105,8 @@ static void warn_if_kubernetes(const struct restore_conf *conf)
     }
 }
 
-int utl_restore_conf(struct cli_ctx *ctx, struct env *env, struct restore_conf *out,
+/* Fills *out even if the pin is invalid. */
+static int conf_init(struct cli_ctx *ctx, struct env *env, struct restore_conf *out,
                      struct buf *error)
 {
     const struct compat_rules *pin = NULL;
@@ -135,7 +136,7 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
         utl_log_plainly(LOG_WARN);
     }
     struct restore_conf conf;
-    int err = utl_restore_conf(ctx, env, &conf, error);
+    int err = conf_init(ctx, env, &conf, error);
     conf.file = cli_cstr(ctx, ctx->args[0]);
     conf.initial_cluster = flag_cstr(ctx, "initial-cluster");
     conf.initial_cluster_token = flag_cstr(ctx, "initial-cluster-token");

@@ -29,11 +29,6 @@ void utl_log_plainly(enum log_level min);
 /* The flags of `snapshot restore`. */
 extern const struct cli_flag utl_restore_flags[];
 
-struct restore_conf;
-/* Fills *out, even on failure, from the pin and the flags --name, --data-dir and --wal-dir. Returns
- * ERR_INVALID for an invalid pin. */
-MUST_USE int utl_restore_conf(struct cli_ctx *ctx, struct env *env, struct restore_conf *out,
-                              struct buf *error);
 /* Runs `snapshot restore` with the flags in `ctx`. Returns the exit status, not an ERR_* code.
  * `is_etcd_name` is true if the program runs under one of etcd's names and must print etcd's
  * texts. */

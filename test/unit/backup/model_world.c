@@ -418,7 +418,7 @@ static size_t state_find(const struct model_world *w, const struct model_state *
     return 0;
 }
 
-/* Creates the data directory. `backup restore` sets a new token, a revision bump and an origin.
+/* Creates the data directory. `cairnctl restore` sets a new token, a revision bump and an origin.
  * `snapshot restore` may set none of them. */
 static void directory_make(struct model_world *w, const struct backup_timeline_info *ends,
                            size_t count, struct backup_timeline from, const struct backup_point *p)

@@ -113,23 +113,19 @@ static int restore(struct fixture *b, unsigned machine, int64_t revision, int64_
     static const char *const names[MACHINES] = {"m0", "m1", "m2"};
     const struct backup_point point = {.revision = revision, .last_record = revision};
     const struct backup_restored_spec spec = {{1, 7}, &point, SLICE_LIT(MEMBERS), names[machine]};
-    struct backup_restored_cluster cluster;
+    struct backup_restored_cluster cluster = {0};
     struct buf error = BUF_INIT;
-    b->reservation = (struct backup_reservation){.attempt = ++b->attempts};
-    int err =
-        backup_restored_reserve(&b->fetch, &spec, 2 * G, start, &b->reservation, &cluster, &error);
-    assert_true((err == 0) == (error.len == 0));
-    assert_true(err != 0 || cluster.start_revision == b->reservation.start_revision);
+    int err = backup_restored_init(&spec, start, &cluster, &error);
+    if (err == 0) {
+        b->reservation = (struct backup_reservation){.start_revision = start,
+                                                     .cluster_id = cluster.cluster.cluster_id,
+                                                     .member = spec.name,
+                                                     .attempt = ++b->attempts};
+        err = backup_reservation_claim(&b->fetch, &b->reservation, &error);
+    }
     backup_restored_deinit(&cluster);
     buf_deinit(&error);
     return err;
-}
-
-static void expect(struct fixture *b, unsigned machine, int64_t revision, int64_t start,
-                   int64_t first_revision)
-{
-    assert_int_equal(restore(b, machine, revision, start), 0);
-    assert_int_equal(b->reservation.start_revision, first_revision);
 }
 
 static void machines_share_a_reservation_and_restores_do_not(void **state)
@@ -137,25 +133,15 @@ static void machines_share_a_reservation_and_restores_do_not(void **state)
     (void)state;
     struct fixture b;
     fixture_open(&b, 1);
-    expect(&b, 0, 100, 0, 2 * G);
-    expect(&b, 1, 100, 0, 2 * G);
+    assert_int_equal(restore(&b, 0, 100, 2 * G), 0);
+    assert_int_equal(restore(&b, 1, 100, 2 * G), 0);
     backup_reservation_release(&b.fetch, &b.reservation); /* its disk was full */
-    expect(&b, 1, 100, 0, 2 * G);
-    assert_int_equal(restore(&b, 1, 100, 0), ERR_LOCKED); /* a second restore */
-    expect(&b, 2, 100, 0, 2 * G);
-    expect(&b, 0, 100, 4 * G, 4 * G); /* the remedy */
-    expect(&b, 1, 100, 4 * G, 4 * G);
-    expect(&b, 2, 100, 0, 4 * G);
-    expect(&b, 0, 90, 0, 6 * G); /* another point */
-    expect(&b, 0, 90, 9 * G, 9 * G);
-    expect(&b, 1, 90, 9 * G, 9 * G);
-    assert_int_equal(restore(&b, 1, 90, 9 * G), ERR_EXISTS);
-    assert_int_equal(restore(&b, 2, 90, 9 * G + 5), ERR_EXISTS);
-    assert_int_equal(restore(&b, 2, 90, -1), ERR_EXISTS);
-    char name[BACKUP_NAME_BYTES];
-    backup_reservation_name(BACKUP_REV_MAX, name);
-    sim_bucket_add_empty(b.bucket, name);
-    assert_int_equal(restore(&b, 2, 90, 0), ERR_CORRUPT);
+    assert_int_equal(restore(&b, 1, 100, 2 * G), 0);
+    assert_int_equal(restore(&b, 1, 100, 2 * G), ERR_LOCKED); /* a second restore */
+    assert_int_equal(restore(&b, 2, 90, 2 * G), ERR_EXISTS);  /* another point */
+    assert_int_equal(restore(&b, 2, 90, 4 * G), 0);
+    assert_int_equal(restore(&b, 2, 90, backup_restored_start_revision(NULL, 0, BACKUP_REV_MAX)),
+                     ERR_CORRUPT);
     fixture_close(&b);
 }
 
@@ -176,7 +162,8 @@ static void reservations_are_unique_under_repository_faults(void **state)
         sim_bucket_faults_set(b.bucket, &bad);
         for (unsigned step = 0; step < STEPS; step++) {
             unsigned machine = (unsigned)prng_below(&prng, MACHINES);
-            if (restore(&b, machine, prng_chance(&prng, 1, 4) ? 90 : 100, 0) != 0) {
+            int64_t start = 2 * G * (1 + (int64_t)prng_below(&prng, 3));
+            if (restore(&b, machine, prng_chance(&prng, 1, 4) ? 90 : 100, start) != 0) {
                 continue;
             }
             for (size_t i = 0; i < count; i++) {
@@ -190,7 +177,6 @@ static void reservations_are_unique_under_repository_faults(void **state)
         }
         fixture_close(&b);
     }
-    /* A machine that repeats an incomplete restore is rejected. */
     assert_true(successes > SEEDS * MACHINES);
 }
 

@@ -51,14 +51,14 @@ static struct wire_kv kv(const char *key, const char *value, int64_t created, in
                             .version = 1};
 }
 
-/* A NULL `then` or `now` means that the key does not exist at that time. */
+/* A NULL `now` means that the key no longer exists. */
 static void compare(struct undo_plan *p, const char *key, const char *then, const char *now,
                     int64_t created, int64_t lease)
 {
-    struct wire_kv a = kv(key, then == NULL ? "" : then, created, created + 1);
+    struct wire_kv a = kv(key, then, created, created + 1);
     struct wire_kv b = kv(key, now == NULL ? "" : now, created, 100 + created);
     a.lease = lease;
-    undo_compare(p, then == NULL ? NULL : &a, now == NULL ? NULL : &b);
+    undo_compare(p, &a, now == NULL ? NULL : &b);
 }
 
 static void fill(struct undo_plan *p)
@@ -66,8 +66,6 @@ static void fill(struct undo_plan *p)
     compare(p, "a", "1", NULL, 9, 0); /* deleted */
     compare(p, "b", "1", "1", 8, 0);
     compare(p, "c", "1", "2", 7, 0);  /* changed */
-    compare(p, "d", NULL, "2", 6, 0); /* new */
-    compare(p, "e", NULL, "2", 5, 0); /* new, created before d */
     compare(p, "f", "1", NULL, 4, 3); /* with a lease */
     compare(p, "g", "1", NULL, 7, 0); /* created in the same transaction as c */
     undo_plan_sort(p);
@@ -97,13 +95,8 @@ static void plan_orders_and_prints_steps(void **state)
     expect(&p, "~ c  1 bytes\n+ g  1 bytes\n+ a  1 bytes\n");
     assert_int_equal(p.unchanged, 1);
     assert_int_equal(p.leased, 1);
-    undo_plan_deinit(&p);
-    undo_plan_init(&p, UNDO_ALL);
-    fill(&p);
-    expect(&p, "~ c  1 bytes\n+ g  1 bytes\n+ a  1 bytes\n- d\n- e\n");
     assert_int_equal(p.steps[0].expected_mod_rev, 107);
     assert_int_equal(p.steps[1].expected_mod_rev, 0);
-    assert_int_equal(p.steps[3].expected_mod_rev, 106);
     undo_plan_deinit(&p);
     undo_plan_init(&p, UNDO_MISSING); /* keys that need quoting on a terminal */
     compare(&p, "a b", "1", NULL, 1, 0);
@@ -133,9 +126,9 @@ static void txn_detects_concurrent_changes(void **state)
     struct undo_step steps[] = {
         {.kind = UNDO_CHANGE, .key = SLICE_LIT("c"), .expected_mod_rev = 107},
         {.kind = UNDO_ADD, .key = SLICE_LIT("g")},
-        {.kind = UNDO_DELETE, .key = SLICE_LIT("d"), .expected_mod_rev = 106},
+        {.kind = UNDO_CHANGE, .key = SLICE_LIT("d"), .expected_mod_rev = 106},
     };
-    const struct slice values[] = {SLICE_LIT("1"), SLICE_LIT("2"), SLICE_NULL};
+    const struct slice values[] = {SLICE_LIT("1"), SLICE_LIT("2"), SLICE_LIT("3")};
     struct wire_txn_req txn;
     struct buf raw = BUF_INIT;
     struct arena arena;
@@ -149,7 +142,6 @@ static void txn_detects_concurrent_changes(void **state)
     assert_int_equal(txn.compares[1].number, 0);
     assert_int_equal(txn.success[1].kind, WIRE_OP_PUT);
     assert_true(slice_equal(txn.success[1].put.value, values[1]));
-    assert_int_equal(txn.success[2].kind, WIRE_OP_DELETE);
     /* Another client has created g in the meantime. */
     struct wire_kv current[] = {kv("c", "", 7, 107), kv("g", "", 200, 200), kv("d", "", 6, 106)};
     struct wire_op_resp ops[3];

@@ -5,10 +5,6 @@
 #include <inttypes.h>
 
 #include "base/err.h"
-#include "base/log.h"
-#include "membership/initial_cluster.h"
-
-enum { RESERVE_TRIES_MAX = 16 };
 
 static int64_t max_i64(int64_t a, int64_t b)
 {
@@ -95,123 +91,6 @@ int backup_restored_init(const struct backup_restored_spec *spec, int64_t start_
     int err =
         restore_new_cluster_init(spec->members, buf_cstr(&text), spec->name, &out->cluster, error);
     buf_deinit(&text);
-    return err;
-}
-
-/* ---- reserving ---- */
-
-static int claim_for(const struct backup_fetch *f, const struct backup_restored_cluster *h,
-                     struct backup_reservation *claim, struct buf *error)
-{
-    claim->start_revision = h->start_revision;
-    claim->cluster_id = h->cluster.cluster_id;
-    return backup_reservation_claim(f, claim, error);
-}
-
-static int reserve_at(const struct backup_fetch *f, const struct backup_restored_spec *spec,
-                      int64_t start, struct backup_reservation *claim,
-                      struct backup_restored_cluster *out, struct buf *error)
-{
-    struct buf text = BUF_INIT;
-    int err = backup_restored_init(spec, start, out, error);
-    int claim_err = err != 0 ? 0 : claim_for(f, out, claim, &text);
-    if (claim_err == ERR_EXISTS || claim_err == ERR_LOCKED) {
-        buf_printf(
-            error,
-            "--start-revision %" PRId64
-            " was used by an earlier restore: %s. To start over, use --start-revision=%" PRId64
-            " on every machine",
-            start, buf_cstr(&text), backup_bump_revision(start));
-        err = ERR_EXISTS;
-    } else if (claim_err != 0) {
-        log_warn("cannot record the restore in the repository; use a higher --start-revision for "
-                 "the next restore",
-                 LOG_STR("error", buf_cstr(&text)));
-    }
-    buf_deinit(&text);
-    return err;
-}
-
-/* Returns true if every member of `cluster` has been restored, so that a repetition is a new restore. */
-static bool is_complete(const struct backup_fetch *f, struct backup_restored_cluster *cluster)
-{
-    struct initial_cluster ic = {0};
-    struct buf ignored = BUF_INIT;
-    bool has_all = initial_cluster_parse(buf_cstr(&cluster->cluster.members), &ic, NULL) == 0;
-    for (size_t i = 0; has_all && i < ic.count; i++) {
-        int64_t reserved;
-        has_all = backup_reservation_highest(f, ic.items[i].name, &reserved, &ignored) == 0 &&
-                  reserved >= cluster->start_revision;
-    }
-    initial_cluster_deinit(&ic);
-    buf_deinit(&ignored);
-    return has_all;
-}
-
-static int reserve_from(const struct backup_fetch *f, const struct backup_restored_spec *spec,
-                        int64_t start_revision, struct backup_reservation *claim,
-                        struct backup_restored_cluster *out, struct buf *error)
-{
-    struct buf text = BUF_INIT;
-    int claim_err = ERR_EXISTS;
-    int err = 0;
-    for (unsigned n = 0; err == 0 && claim_err == ERR_EXISTS && n < RESERVE_TRIES_MAX; n++) {
-        backup_restored_deinit(out);
-        buf_clear(&text);
-        err = backup_restored_init(spec, start_revision, out, error);
-        claim_err = err != 0 ? 0 : claim_for(f, out, claim, &text);
-        claim_err = claim_err == ERR_LOCKED && is_complete(f, out) ? ERR_EXISTS : claim_err;
-        start_revision = backup_bump_revision(start_revision);
-    }
-    if (claim_err == ERR_LOCKED) {
-        buf_printf(error,
-                   "%s was already restored for the cluster %" PRIx64
-                   ", and a member ID must not start twice. Use the directory of that restore. "
-                   "To start over, move the data aside on every machine, and restore each with "
-                   "--start-revision=%" PRId64,
-                   spec->name, out->cluster.cluster_id, start_revision);
-        err = claim_err;
-    } else if (claim_err != 0) {
-        buf_printf(error,
-                   "cannot record the restore in the repository: %s. A later restore could then "
-                   "reuse its revisions and cluster ID. Grant write access, or pass the same "
-                   "--start-revision on every machine: at least %" PRId64
-                   ", and above every revision of earlier restores",
-                   buf_cstr(&text), out->start_revision);
-        err = claim_err;
-    }
-    buf_deinit(&text);
-    return err;
-}
-
-int backup_restored_reserve(const struct backup_fetch *f, const struct backup_restored_spec *spec,
-                            int64_t lowest, int64_t start, struct backup_reservation *claim,
-                            struct backup_restored_cluster *out, struct buf *error)
-{
-    int64_t reserved;
-    *out = (struct backup_restored_cluster){0};
-    claim->member = spec->name;
-    int err = backup_reservation_highest(f, NULL, &reserved, error);
-    if (err != 0) {
-        return err;
-    }
-    int64_t unused = max_i64(lowest, backup_bump_revision(reserved));
-    int64_t first = reserved >= lowest ? reserved : unused;
-    if (start == 0) {
-        err = reserve_from(f, spec, first, claim, out, error);
-    } else if (start == first || start >= unused) {
-        err = reserve_at(f, spec, start, claim, out, error);
-    } else {
-        buf_printf(error,
-                   "--start-revision %" PRId64 " is too low: clients may have seen such "
-                   "revisions. Use at least %" PRId64,
-                   start, unused);
-        err = ERR_EXISTS;
-    }
-    if (err != 0) {
-        backup_restored_deinit(out);
-        *out = (struct backup_restored_cluster){0};
-    }
     return err;
 }
 

@@ -103,22 +103,6 @@ backup_restored_find_existing(const struct backup_timeline_info *timelines, size
 MUST_USE int backup_restored_init(const struct backup_restored_spec *spec, int64_t start_revision,
                                   struct backup_restored_cluster *out, struct buf *error);
 
-/* Like backup_restored_init, but also reserves the start revision, for machines that cannot talk to
- * each other. Joins the newest reservation if it is for the same cluster, and otherwise creates a
- * higher one. A member that has already used it is refused: a new cluster for that member alone
- * would leave the machines one restore apart, however often all of them repeat it.
- *
- * lowest   backup_restored_start_revision of the timelines, without reservations.
- * start    start revision chosen by the operator, or 0. If set, a repository that
- *          cannot be written causes only a warning.
- * claim    in: attempt; out: the other fields, for backup_reservation_release.
- *
- * Errors: those of backup_restored_init and backup_reservation_claim; ERR_EXISTS if `start` is too
- * low or already used; ERR_LOCKED for such a member. */
-MUST_USE int backup_restored_reserve(const struct backup_fetch *f,
-                                     const struct backup_restored_spec *spec, int64_t lowest,
-                                     int64_t start, struct backup_reservation *claim,
-                                     struct backup_restored_cluster *out, struct buf *error);
 /* Frees the strings of `h`. */
 void backup_restored_deinit(struct backup_restored_cluster *h);
 

@@ -171,8 +171,9 @@ static int remove_empty_member_dir(const struct restore_staging *b, const char *
         return 0;
     }
     err = fail(b, error, err, "replace the directory", member);
-    buf_append_cstr(error, ". It holds no usable member, so move it aside; if it is a mount point, "
-                           "restore manually with `cairnutl backup restore`");
+    buf_append_cstr(error,
+                    ". It holds no usable member, so move it aside; if it is a mount point, "
+                    "restore manually with `cairnctl backup get` and `cairnutl snapshot restore`");
     return err;
 }
 

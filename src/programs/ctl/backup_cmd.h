@@ -12,13 +12,13 @@
  *
  * Thread: main. The calls block and run the event loop of `env`.
  */
-#ifndef UTL_BACKUP_CMD_H
-#define UTL_BACKUP_CMD_H
+#ifndef CTL_BACKUP_CMD_H
+#define CTL_BACKUP_CMD_H
 
 #include "backup/recovery/fetch.h"
 #include "cli/cli.h"
 
-/* The flags of every command that reads a repository, under cairnctl and cairnutl. */
+/* The flags of every command that reads a repository. */
 /* clang-format off */
 #define BACKUP_CMD_FLAGS                                                                           \
     {"backup-key", 0, CLI_STRING, NULL, "PEM private key that decrypts an encrypted backup"},         \

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "utl/backup_cmd.h"
+#include "ctl/backup_cmd.h"
 
 #include <inttypes.h>
 
@@ -9,7 +9,7 @@
 #include "cli/failure.h"
 #include "os/os.h"
 #include "tls/pki.h"
-#include "utl/settings.h"
+#include "ctl/settings.h"
 #include "utl/utl.h"
 
 enum { PROGRESS_MS = 2000, DAY_HOURS = 24 };
@@ -91,18 +91,10 @@ int backup_cmd_resolve_time(struct env *env, struct cli_ctx *ctx, struct buf *er
     }
     backup_time_rfc3339(now_s - ago_s, time);
     log_info("resolved a relative time with this machine's clock; pass the result to --to to "
-             "select the same recovery point again or on other machines",
+             "select the same recovery point again",
              LOG_SLICE("to", to->text), LOG_STR("time", time));
     to->text = slice_cstr(cli_cstr(ctx, slice_cstr(time)));
     return 0;
-}
-
-/* cairnutl has a hidden --key, its name for --backup-key in 0.2.0.  cairnctl's is the TLS key. */
-static const char *key_file_of(struct cli_ctx *ctx)
-{
-    const struct cli_value *old = cli_value(ctx, "key");
-    bool is_old = old->flag->is_hidden && !cli_is_changed(ctx, "backup-key");
-    return cli_cstr(ctx, is_old ? old->text : cli_text(ctx, "backup-key"));
 }
 
 static void pki_key_find(struct env_disk *disk, const char *dir, struct buf *out)
@@ -188,7 +180,7 @@ int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index)
     int err = backup_cmd_resolve_time(c->env, c->ctx, c->error);
     err = err != 0 ? err : objstore_open(&o, &c->fetch.store, c->error);
     err = err != 0 ? err : trust_load(c);
-    const char *key = key_file_of(c->ctx);
+    const char *key = cli_cstr(c->ctx, cli_text(c->ctx, "backup-key"));
     if (err == 0 && key[0] != '\0') {
         err = cms_key_load(c->env->disk, key, &c->key, c->error);
     }

@@ -14,8 +14,8 @@
  *
  * Thread: main. Blocks on the disk.
  */
-#ifndef UTL_TMPDIR_H
-#define UTL_TMPDIR_H
+#ifndef CTL_TMPDIR_H
+#define CTL_TMPDIR_H
 
 #include "env/env.h"
 

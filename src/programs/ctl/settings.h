@@ -5,8 +5,8 @@
  *
  * Thread: any. Source: EnvironmentFile= in systemd.exec(5), without escapes.
  */
-#ifndef UTL_SETTINGS_H
-#define UTL_SETTINGS_H
+#ifndef CTL_SETTINGS_H
+#define CTL_SETTINGS_H
 
 #include "base/buf.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "utl/settings.h"
+#include "ctl/settings.h"
 
 #include "base/gocompat.h"
 

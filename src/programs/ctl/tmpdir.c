@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "utl/tmpdir.h"
+#include "ctl/tmpdir.h"
 
 #include <signal.h>
 

@@ -12,7 +12,7 @@
  * The copy is decrypted, so it is served on a Unix socket in a private directory. With --listen,
  * every local user can connect, but web pages of other origins cannot read it.
  *
- * The copy is in a temporary directory (utl/tmpdir.h). SIGINT or SIGTERM stops the member. Before
+ * The copy is in a temporary directory (ctl/tmpdir.h). SIGINT or SIGTERM stops the member. Before
  * the member starts, they remove the copy and end the program.
  *
  * See test/e2e/backup_serve_test.py.
@@ -26,10 +26,9 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/url.h"
-#include "utl/backup_cmd.h"
-#include "cli/failure.h"
-#include "utl/tmpdir.h"
-#include "utl/cmds.h"
+#include "ctl/backup_cmd.h"
+#include "ctl/backup.h"
+#include "ctl/tmpdir.h"
 #include "os/os.h"
 #include "backup/restore/restore.h"
 
@@ -38,7 +37,7 @@
 enum { HEARTBEAT_MS = 100, ELECTION_MS = 1000, TIMEOUT_MS = 7000, SEGMENT_BYTES = 1 << 20 };
 enum { SOCKET_PATH_BYTES_MAX = 100 }; /* sockaddr_un has 108 */
 
-const struct cli_flag utl_backup_serve_flags[] = {
+const struct cli_flag ctl_backup_serve_flags[] = {
     {"to", 0, CLI_STRING, "latest", BACKUP_CMD_TO_HELP},
     BACKUP_CMD_TIMELINE_FLAG,
     {"listen", 0, CLI_STRING, NULL,
@@ -285,20 +284,24 @@ static int run(struct backup_server *m)
     return err != 0 ? err : serve(m);
 }
 
-int utl_run_backup_serve(struct cli_ctx *ctx)
+int ctl_run_backup_serve(struct cli_ctx *ctx)
 {
-    struct utl *u = ctx->user;
-    struct backup_server m = {.cmd = {.ctx = ctx, .out = &u->out, .error = &u->fail.text}};
+    struct ctl *c = ctl_of(ctx);
+    int rc = ctl_backup_prepare(c, 0);
+    if (rc != 0) {
+        return rc;
+    }
+    struct backup_server m = {.cmd = {.ctx = ctx, .out = &c->out, .error = &c->fail.text}};
     /* a member needs an env with its own threads */
     if (os_env_create(NULL, &m.cmd.env) != 0) {
-        return cli_fail(&u->fail, CLI_RC_ERROR, "cannot start the event loop");
+        return cli_fail(&c->fail, CLI_RC_ERROR, "cannot start the event loop");
     }
     int err = run(&m);
-    if (err != 0 && u->fail.text.len == 0) {
-        buf_append_cstr(&u->fail.text, error_cstr(&m.member_error, err));
+    if (err != 0 && c->fail.text.len == 0) {
+        buf_append_cstr(&c->fail.text, error_cstr(&m.member_error, err));
     }
     buf_deinit(&m.member_error);
-    int rc = backup_cmd_close(&m.cmd, err);
+    rc = backup_cmd_close(&m.cmd, err);
     tmpdir_close(&m.copy);
     os_env_destroy(m.cmd.env);
     mem_free(m.data_dir);
