@@ -62,7 +62,7 @@ layers = {
     'node', 'startup'],
   'programs': ['client', 'cli', 'kube', 'audit', 'tracing', 'standby', 'config', 'certificates', 'server', 'proxy', 'utl', 'ctl', 'main'],
 }
-inc_paths = ['.', 'include']
+inc_paths = ['.']
 foreach layer, modules : layers
   inc_paths += 'src' / layer
   # Makes __FILE__ in log lines module/file.c, independent of the build directory.

@@ -118,7 +118,6 @@ nav:
       - reference/startup-decision.md
       - reference/automatic-restore.md
       - reference/http-endpoints.md
-      - reference/c-client.md
       - reference/backup-format.md
       - reference/backup-failures.md
       - reference/log.md

@@ -217,7 +217,7 @@ def main():
     ap.add_argument('--all', action='store_true')
     ap.add_argument('--analyze', action='store_true')
     args = ap.parse_args()
-    files = tracked('src/*.[ch]', 'sim/*.[ch]', 'test/*.[ch]', 'include/*.[ch]')
+    files = tracked('src/*.[ch]', 'sim/*.[ch]', 'test/*.[ch]')
     bad = check_format(files) + check_lengths(files) + check_readmes() + check_tests() + check_mutants()
     bad += check_c_tests(files) + check_python_tests(tracked('*.py')) + check_error_parameters(files)
     bad += check_headers([f for f in files if f.startswith(('src', 'sim'))])

@@ -261,34 +261,6 @@ def probes_section(_build):
     return [table(['Problem', '`/health` reason', 'Failed `/readyz` check'], found(body, 'probes'))]
 
 
-# ---- C client ----
-
-def comment_text(comment):
-    """Returns the text of a C comment, without its delimiters and leading asterisks."""
-    return re.sub(r'^ \*(?: |$)', '', comment.strip()[3:-2], flags=re.M)
-
-
-def c_client_section(_build):
-    """One entry per declaration of the public header. A `/* ---- title ---- */` comment starts a section."""
-    text = (ROOT / 'include/cairn/client.h').read_text()
-    intro, _, rest = text.partition('*/')
-    out = ['## Overview', *man_prose(comment_text(intro + '*/').split('\n', 2)[2].replace('\\', '\\e'))]
-    out.append('## Common types')
-    comment = r'/\*(?:(?!\*/).)*\*/\n'
-    declaration = r'CAIRN_API [^;]*;|(?:struct|enum) \w+(?: \{[^\n]*\})?;|(?:struct|enum|static inline) .*?^\};?'
-    for m in re.finditer(rf'^/\* ---- ([^\n]*) ---- \*/|^({comment})?({declaration})', rest, re.M | re.S):
-        if m[1]:
-            out.append(f'## {m[1].capitalize()}')
-            continue
-        code = m[3]
-        is_function = code.startswith(('CAIRN_API', 'static'))
-        name = re.search(r'(\w+)\(', code)[1] + '()' if is_function else re.match(r'\w+ \w+', code)[0]
-        if code.startswith('CAIRN_API'):
-            code = code.replace('CAIRN_API ', '').replace('\n' + ' ' * len('CAIRN_API '), '\n')
-        out += [f'### `{name}`', fenced('c', code), *man_prose(comment_text(m[2] or '').replace('\\', '\\e'))]
-    return out
-
-
 # ---- differences ----
 
 def readme_table(module):
@@ -320,7 +292,6 @@ SECTIONS = {
     'metrics': metrics_section,
     'probes': probes_section,
     'gateway-routes': routes_section,
-    'c-client': c_client_section,
     'ctl-differences': lambda _: readme_table('ctl'),
     'utl-differences': lambda _: readme_table('utl'),
     'proxy-differences': lambda _: readme_table('proxy'),

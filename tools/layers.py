@@ -33,8 +33,6 @@ NEVER = {'state_machine': {'replica', 'wal', 'snap', 'raft'},
 VALUES = {'raft/types.h'}  # headers with plain value types, exempt from NEVER
 # Only these modules may include os. All others receive an env from their caller.
 OS_USERS = {'audit', 'tracing', 'config', 'certificates', 'server', 'utl', 'ctl', 'main', 'os'}
-# Exceptions for single files: (file, included module).
-ALLOW = {('src/programs/client/api.c', 'os')}
 # Headers that only the .c files of the listed modules may include. A header would pass the access on to its users.
 RESTRICTED = {'core/components.h': {'core', 'driver'}}
 # The only headers of a module that other modules may include. These headers may not include the module's other ones.
@@ -84,7 +82,7 @@ def main():
             if included in PUBLIC and name.endswith('.h') and name not in PUBLIC[included] and \
                     (module != included or path.name in PUBLIC[module]):
                 bad.append(f'{location}: {included}/{name} is private; public are {sorted(PUBLIC[included])}')
-            if included == module or (str(path.relative_to(root)), included) in ALLOW:
+            if included == module:
                 continue
             if module in ONLY and included not in ONLY[module]:
                 bad.append(f'{location}: {module} may include only {sorted(ONLY[module])}, not {included}')

@@ -128,8 +128,6 @@ def test_generator_misses_nothing(t):
     assert flags == {h for h in headings('flags.md') if h.startswith('--')}, flags ^ headings('flags.md')
     served = set(re.findall(r'^# TYPE (\w+)', t.server().start().get('/metrics')[1], re.M))
     assert served and served <= headings('metrics.md'), served - headings('metrics.md')
-    exported = set(re.findall(r'^CAIRN_API [^(]*?(\w+)\(', (ROOT / 'include/cairn/client.h').read_text(), re.M))
-    assert exported and {f'{name}()' for name in exported} <= headings('c-client.md'), exported
 
 
 def test_http_endpoints_match_the_handler_tables():

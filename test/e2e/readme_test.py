@@ -2,7 +2,6 @@
 namespace because they use etcd's ports. The output must match what the README shows. Requires root.
 """
 import re
-import shutil
 import subprocess
 import sys
 
@@ -79,19 +78,6 @@ def test_standby(t):
              *check.splitlines(), f'{etcd["etcdutl"]} snapshot status snapshot.db -w json']
     results = shell(t, typed)
     assert all(rc == 0 for _, rc in results) and '"revision":2,' in results[-1][0], results
-
-
-def test_program(t):
-    """Builds the example of the C client reference with the flags from pkg-config, and runs it."""
-    if not all(shutil.which(p) for p in ('cc', 'pkg-config')):
-        raise Skip('no compiler, or no pkg-config')
-    s = t.server().start()
-    s.ctl('put', 'greeting', 'hello')
-    page = (ROOT / 'docs/reference/c-client.md').read_text()
-    (t.dir / 'hello.c').write_text(re.search(r'```c\n(.*?)```', page, re.S)[1].replace('127.0.0.1:2379', s.endpoint))
-    line = re.search(r'`(cc hello.c .*?)`', page)[1]
-    t.run(['sh', '-c', line], env={'PKG_CONFIG_PATH': str(t.build / 'meson-uninstalled')})
-    assert t.run(['./a.out'], env={'LD_LIBRARY_PATH': str(t.build / 'src/programs/client')})[0] == 'hello\n'
 
 
 def test_cluster(t):

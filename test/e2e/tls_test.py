@@ -11,7 +11,7 @@ import ssl
 import subprocess
 import threading
 
-from cairn_test import HANG_S, Skip, free_port
+from cairn_test import HANG_S, free_port
 from tls_server import Certs, TlsServer
 
 REJECTED = 'rejected connection on client endpoint'
@@ -562,56 +562,6 @@ def test_untrusted_peers_are_rejected(t):
     m.wait_line(message, "tls: client didn't provide a certificate")
     assert dial(None, plain=True) == b''
     m.wait_line(message, 'tls: first record does not look like a TLS handshake')
-
-
-LIBRARY = r'''
-#include <cairn/client.h>
-#include <stdio.h>
-int main(int argc, char **argv)
-{
-    struct cairn_options o = {.endpoints = argv[1], .timeout_ms = 2000};
-    o.ca_file = argc > 2 ? argv[2] : NULL;
-    o.cert_file = argc > 3 ? argv[3] : NULL;
-    o.key_file = argc > 4 ? argv[4] : NULL;
-    struct cairn_client *c;
-    int rc = cairn_client_open(&o, &c);
-    if (rc == 0) {
-        struct cairn_put put = {.key = cairn_text("lib"), .value = cairn_text("v")};
-        struct cairn_result *r;
-        rc = cairn_put(c, &put, &r);
-        if (rc == 0) {
-            cairn_result_free(r);
-        }
-    }
-    printf("%d %s\n", rc, c == NULL || rc == 0 ? "" : cairn_client_error(c));
-    cairn_client_close(c);
-    return 0;
-}
-'''
-
-
-def test_public_library(t):
-    if shutil.which('cc') is None:
-        raise Skip('no C compiler')
-    c = certs_of(t)
-    (t.dir / 'lib.c').write_text(LIBRARY)
-    library_dir = t.build / 'src' / 'programs' / 'client'
-    if b'libasan' in (library_dir / 'libcairnclient.so').read_bytes():
-        raise Skip('the library is built for a sanitizer')
-    t.run(['cc', str(t.dir / 'lib.c'), '-I', str(pathlib.Path(__file__).resolve().parents[2] / 'include'),
-           '-L', str(library_dir), '-lcairnclient', f'-Wl,-rpath,{library_dir}', '-o', str(t.dir / 'lib')])
-    s = TlsServer(t, c).start()
-
-    def put(*args):
-        return t.run([str(t.dir / 'lib'), *args])[0].strip()
-
-    files = (c.path('ca.crt'), c.path('client.crt'), c.path('client.key'))
-    assert put(s.url, *files) == '0'
-    assert put(s.url[8:], *files) == '0' and s.tool('get', 'lib')[0] == 'lib\nv\n'
-    assert put(s.url, *files[:2]) == '-4 cert_file and key_file must be set together'
-    assert put(s.url, '/x') == '-4 open /x: no such file or directory'
-    assert put(f'http://127.0.0.1:1,{s.url}', *files) == '-4'
-    assert put(s.url, files[0]).startswith('4 '), put(s.url, files[0])
 
 
 INVALID_STARTS = (

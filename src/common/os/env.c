@@ -105,9 +105,7 @@ int os_env_create(const struct os_options *opts, struct env **out)
         mem_free(e);
         return os_fail_with(-rc);
     }
-    if (!opts->keeps_sigpipe) {
-        (void)signal(SIGPIPE, SIG_IGN);
-    }
+    (void)signal(SIGPIPE, SIG_IGN);
     e->owner = pthread_self();
     tables_init(e);
     os_disk_init(&e->disk, opts->no_sync);

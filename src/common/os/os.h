@@ -44,11 +44,10 @@ struct os_options {
     unsigned work_threads; /* size of the worker pool; 0 selects the default */
     bool no_sync;          /* --unsafe-no-fsync: sync, sync_data and sync_dir do nothing */
     bool no_workers;       /* start no threads and run jobs on the loop (small tools) */
-    bool keeps_sigpipe;    /* leave the process's SIGPIPE disposition unchanged (libraries) */
 };
 
 /* Creates an environment and starts its threads. `opts` may be NULL for the defaults. Makes the
- * process ignore SIGPIPE, unless keeps_sigpipe is set. */
+ * process ignore SIGPIPE. */
 MUST_USE int os_env_create(const struct os_options *opts, struct env **out);
 /* Runs the queued jobs without calling `done`, stops the threads, closes all connections and
  * listeners without callbacks, and frees the environment.

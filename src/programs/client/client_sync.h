@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Blocking calls for tools and the public library. They run the caller's event loop until the call
+ * Blocking calls for the command-line tools. They run the caller's event loop until the call
  * completes.
  *
  * Thread: the loop's own, but not from inside one of its callbacks.

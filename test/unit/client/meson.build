@@ -8,7 +8,3 @@ foreach name : ['client', 'watch']
       dependencies: [base_dep, env_dep, wire_dep, cmocka_dep]),
     protocol: 'exitcode', suite: 'unit')
 endforeach
-if not is_static
-  test('client_api', executable('client_api_test', 'api_test.c',
-      dependencies: [cairnclient_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit')
-endif
