@@ -71,7 +71,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }}: the {{ $labels.alarm_type }} alarm is raised, so the cluster rejects writes"
-          description: "NOSPACE: delete unneeded keys and compact, or run `cairnctl quota --set SIZE`. CORRUPT: replace the member that `cairnctl alarm list` names, then disarm the alarm."
+          description: "NOSPACE: delete unneeded keys and compact, or raise `--quota-backend-bytes` and restart the members one at a time. CORRUPT: replace the member that `cairnctl alarm list` names, then disarm the alarm."
           runbook: docs/troubleshooting/alerts.md#cairnalarmraised
       - alert: cairnFewDescriptorsLeft
         expr: >-
@@ -228,7 +228,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }}: the database of {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its quota"
-          description: "Writes are rejected when the quota is full. Delete unneeded keys and compact, or raise the quota with `cairnctl quota --set SIZE`."
+          description: "Writes are rejected when the quota is full. Delete unneeded keys and compact, or raise `--quota-backend-bytes` and restart the members one at a time."
           runbook: docs/troubleshooting/alerts.md#etcddatabasequotalowspace
       - alert: etcdExcessiveDatabaseGrowth
         expr: >-

@@ -105,7 +105,7 @@ def test_rejected_certificate_reload(t):
     path.write_bytes(good[:len(good) // 2])
     until('the rejection', lambda: 'failed to reload TLS files' in s.log())
     findings = expect_condition(s, 'certificate_reload_rejected')
-    assert s.ctl('doctor', ok=False)[0] != 'no problems found\n'
+    assert 'no problems found' not in s.ctl('doctor', ok=False)[0]
     assert 'failed to find any PEM data' in findings[0]['what'], findings
     path.write_bytes(good)
     expect_cleared(s, 'certificate_reload_rejected')

@@ -127,8 +127,9 @@ def quota(r):
     full = r.admin('for i in $(seq 100); do head -c 40000 /dev/zero | tr "\\0" x | cairnctl put big; done', ok=False)
     assert full[2] != 0 and 'mvcc: database space exceeded' in full[1], full
     assert 'NOSPACE' in r.admin('cairnctl alarm list')[0]
-    r.run(usage)
-    r.run(raise_quota)
+    assert ' of 2.0 MB used' in r.run(usage._replace(text=f'! {usage.text}'))  # doctor fails during the alarm
+    for name in r.members:
+        r.run(raise_quota, on=[name])
     until('the alarm is cleared', lambda: r.admin('sleep 0.5; cairnctl alarm list')[0].strip() == '')
     r.admin('cairnctl put small 1')
     r.run(compact)

@@ -1,14 +1,10 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests the backend quota. Near the quota, writes that add data are rejected while others continue. The quota can be
-changed at runtime.
-"""
+"""Tests the backend quota. Near the quota, writes that add data are rejected while others continue."""
 import json
-import signal
-
-import pytest
 
 from cairn_test import until
 from cluster import Cluster
+from conditions import active_conditions, expect_condition
 
 MIB = 1 << 20
 BIG = 'x' * 1000000
@@ -50,71 +46,50 @@ def test_recovers_without_an_operator(t):
     assert s.log().count('writes are rejected because the storage quota') == 1
 
 
-@pytest.mark.nightly
-def test_quota_change_is_persistent(t):
-    s = t.server(args=['--quota-backend-bytes', str(64 * MIB)]).start()
-    count = fill(s)
-    out = s.ctl('quota')[0]
-    assert ' of 67 MB used, 9' in out, out
-    assert s.ctl('quota', '--set', '1MiB', ok=False)[2] != 0  # less than the current usage
-    assert ' of 134 MB used' in s.ctl('quota', '--set', '128MiB')[0]
-    assert fill(s, count) > count + 50
-    s.stop()
-    s.start()
-    assert ' of 134 MB used' in s.ctl('quota')[0]
-    lines = [x for x in s.log().splitlines() if 'enabled backend quota' in x]
-    assert str(128 * MIB) in lines[-1], lines
-    row = s.json('quota')
-    assert (row['name'], row['quota_bytes'], row['kept']) == ('default', 128 * MIB, True), row
-    assert 110 * MIB < row['used_bytes'] < 128 * MIB, row
-
-
 def test_a_very_small_quota_raises_nospace(t):
     s = t.server(args=['--quota-backend-bytes', str(16 * MIB)]).start()
     fill(s)
     line = next(x for x in s.log().splitlines() if 'raised the NOSPACE alarm' in x)
     assert 'alarm disarm' in line, line
-    used = json.loads(line)['used-bytes']
-    assert 'out of space: new writes are rejected' in s.ctl('quota', '--set', str(used + used // 32))[0]
-    assert s.json('quota')['full']
-    assert 'out of space' not in s.ctl('quota', '--set', '128MiB')[0]
 
 
-def test_quota_is_not_set_while_a_member_is_down(t):
-    c = Cluster(t).start()
-    c.members[2].kill()
-    c.wait(c.members[:2])
-    _, err, rc = c.ctl('quota', '--set', '16GiB', members=c.members[:2], ok=False)
-    assert rc != 0 and '(m3) is unreachable, so no quota was changed' in err and '--running-only' in err, err
-    out = c.ctl('quota', members=c.members[:2])[0]
-    assert out.count(' of 2.1 GB used') == 2 and 'm3: unreachable' in out, out
-    out = c.ctl('quota', '--set', '16GiB', '--running-only', '-w', 'json', members=c.members[:2])[0]
-    assert {r['name']: r.get('quota_bytes') for r in map(json.loads, out.splitlines())} == {'m1': 16 << 30, 'm2': 16 << 30, 'm3': None}, out
+def doctor(s):
+    return json.loads(s.ctl('doctor', '-w', 'json', ok=False)[0])
 
 
-def test_quota_with_an_unstarted_member(t):
+def restart(s, quota, **options):
+    s.stop()
+    s.args = [f'--quota-backend-bytes={quota}']
+    s.start(**options)
+
+
+def test_rolling_restart_raises_the_quota(t):
+    c = Cluster(t, args=[f'--quota-backend-bytes={4 * MIB}']).start()
+    fill(c.members[0])
+    for i, m in enumerate(c.members):
+        restart(m, 128 * MIB, wait=False)
+        smaller = {other.name for other in c.members[i + 1:]}
+
+        def is_reported(m=m, smaller=smaller):
+            report = doctor(m)
+            return 'quota' in report and {f['member'] for f in report['findings'] if f['identifier'] == 'quota_mismatch'} == smaller
+        until('doctor names the members with the old quota', is_reported)
+    until('writes resume', lambda: c.ctl('put', 'a', '1', ok=False)[2] == 0)
+    until('doctor shows the usage', lambda: ' MB of 134 MB used (' in c.ctl('doctor', ok=False)[0])
+
+
+def test_quota_of_0_4_0_applies_until_the_flag_changes(t):
     s = t.server().start()
-    added = s.json('member', 'add', 'new', '--learner', '--peer-urls=http://127.0.0.1:1')['member']['ID']
-    _, err, rc = s.ctl('quota', '--set', '16GiB', ok=False)
-    assert rc != 0 and '(unstarted) is unreachable, so no quota was changed' in err, err
-    out = s.ctl('quota')[0]
-    assert ' of 2.1 GB used' in out and f'{added:x} (unstarted): unreachable' in out, out
-    assert ' of 17 GB used' in s.ctl('quota', '--set', '16GiB', '--running-only')[0]
-
-
-def test_sighup_reloads_the_quota(t):
-    file = t.dir / 'cairn.yaml'
-    s = t.server()
-
-    def write(quota):
-        file.write_text(f'data-dir: {s.data_dir}\nquota-backend-bytes: {quota}\n'
-                        f'listen-client-urls: {s.url}\nadvertise-client-urls: {s.url}\n'
-                        f'listen-peer-urls: http://127.0.0.1:{s.peer_port}\n')
-
-    write(100 * MIB)
-    s.command = lambda: [s.binary, '--config-file', str(file)]
-    s.start()
-    assert ' of 105 MB used' in s.ctl('quota')[0]
-    write(200 * MIB)
-    s.process.send_signal(signal.SIGHUP)
-    until('the new quota', lambda: ' of 210 MB used' in s.ctl('quota')[0])
+    file, text = s.data_dir / 'member/cairn/quota', f'{{"quota":{128 * MIB},"flag":{MIB}}}\n'
+    file.parent.mkdir(exist_ok=True)
+    file.write_text(text)
+    restart(s, MIB)
+    for key in 'abc':
+        s.ctl('put', key, input=BIG)
+    assert f'{128 * MIB} bytes' in str(expect_condition(s, 'quota_stored'))
+    assert str(128 * MIB) in [x for x in s.log().splitlines() if 'enabled backend quota' in x][-1]
+    assert file.read_text() == text, 'a return to 0.4.0 needs the file'
+    for quota in (128 * MIB, MIB):  # the old flag does not bring the stored quota back
+        restart(s, quota)
+        assert s.json('endpoint', 'status')[0]['Status']['dbSizeQuota'] == quota
+        assert 'quota_stored' not in active_conditions(s) and not file.exists()

@@ -240,7 +240,9 @@ def total_loss(r):
 
 def return_to_etcd(r):
     inspect, install, export, switch, verify, version, _ = r.blocks(RETURN, 7)
-    r.admin(f'install -D {r.t.reference("3.7")["etcd"]} etcd-release/etcd; cairnctl quota --set 3GiB')
+    r.admin(f'install -D {r.t.reference("3.7")["etcd"]} etcd-release/etcd')
+    for name in r.members:  # a quota that 0.4.0 has stored
+        r.at(name, '''for d in $(find /var/lib/cairn/ -path '*/member/cairn'); do echo '{"quota":3221225472,"flag":0}' > $d/quota; done''')
     r.run_all([inspect, install])
     for name in r.members:
         r.run_all([export, switch], on=[name])

@@ -16,7 +16,7 @@ from standby import AUTOMATIC, ROOT_USER, Load, Source, Standby, backup_findings
 def test_planned(t):
     source = Source(t).create()
     s = Standby(source, has_backup=True).start()
-    s.ctl('quota', '--set=3GiB')
+    (s.data_dir / 'member/cairn/quota').write_text('{"quota":3221225472,"flag":0}\n')  # as 0.4.0 stored it
     with Load(source, seed=1):
         assert 'the source still takes writes' in s.ctl('standby', 'promote', ok=False)[1]
     assert 'read-only standby' in s.ctl('put', 'a', '1', ok=False)[1]
@@ -32,7 +32,7 @@ def test_planned(t):
     assert (status['promoted'], status['last_revision'], status['start_revision']) == (True, source.revision(), 0)
     assert hash_of(s) == source.hashes()[0] and granted_ttl(s, lease) == 700
     assert s.process.poll() is None and s.process.pid == pid and len(s.old_directories()) == 1
-    assert s.json('quota')['quota_bytes'] == 3 << 30
+    assert s.json('endpoint', 'status')[0]['Status']['dbSizeQuota'] == 3 << 30
     until('the conditions of a standby are cleared', lambda: not any(name.startswith('standby') for name in active_conditions(s)))
     Server.ctl(s, 'put', 'a', 'promoted', '--user=alice:alice')
     assert 'tolerates no failure' in s.ctl('standby', 'promote')[0]

@@ -34,7 +34,7 @@ def test_standby_is_a_read_only_copy(t):
                     ['member', 'add', 'x', '--learner', '--peer-urls=http://127.0.0.1:1']):
         error = s.ctl(*command, ok=False)[1]
         assert f'read-only standby; send writes to its source, {s.urls}' in error, (command, error)
-    for command in (['defrag'], ['endpoint', 'health'], ['member', 'list'], ['snapshot', 'save', 'copy.db'], ['quota', '--set=1GiB']):
+    for command in (['defrag'], ['endpoint', 'health'], ['member', 'list'], ['snapshot', 'save', 'copy.db']):
         s.ctl(*command)
     assert s.get('/readyz')[0] == 200
     expect_condition(s, 'standby')
@@ -217,9 +217,15 @@ def test_quota_applies_only_after_a_promotion(t):
     s = Standby(source, args=['--quota-backend-bytes=2000000']).start()
     source.caller().fill(b'/big/', 15000, b'v' * 200)
     s.assert_equal()
+    expect_condition(s, 'standby_quota_low')
+    for m in source.members:
+        m.kill()
+    refusal = s.ctl('standby', 'promote', '--force', '--yes', ok=False)[1]
+    s.stop()
+    s.args.append(next(word for word in refusal.split() if word.startswith('--quota-backend-bytes=')))
+    s.start()
     s.ctl('standby', 'promote', '--force', '--yes')
     s.ctl('put', 'a', '1')
-    assert s.json('quota')['quota_bytes'] > 2000000
 
 
 @pytest.mark.nightly

@@ -309,7 +309,7 @@ def test_server_errors_give_next_steps(t):
     check('--user=alice:wrong get a', 'authentication failed', 'user passwd NAME')
     check('--user=alice:pw get a', 'permission denied', 'role grant-permission')
     s = t.server(name='small', args=['--quota-backend-bytes=1']).start()
-    check('put a b', 'database space exceeded', 'cairnctl quota --set')
+    check('put a b', 'database space exceeded', '--quota-backend-bytes')
 
 
 def test_backup_status_against_etcd(t):

@@ -173,5 +173,5 @@ def test_return_without_earlier_etcd(t, setup):
     for name in leader_last(r):
         r.run(r.blocks(RETURN, 1, 'Switch back to Cairn')[0], on=[name])
         r.wait_healthy()
-    r.admin('cairnctl quota')  # which only Cairn members serve
+    r.admin('cairnctl top --cluster -w json')  # which only Cairn members serve
     assert ('CAIRN_PKI_DIR' in r.at('m1', 'cat /etc/default/cairn')[0]) == (setup != OWN)

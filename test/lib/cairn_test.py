@@ -26,7 +26,7 @@ HANG_S = 60
 DEBIAN_PACKAGES = {'etcd': ['etcd-server'], 'etcdctl': ['etcd-client'], 'prometheus': ['prometheus'],
                    'promtool': ['prometheus', 'promtool']}
 # Commands that succeed although a member does not respond. They wait for it until their timeout.
-SURVEY_COMMANDS = {'doctor', 'move-leader', 'pki', 'quota', 'status', 'top', 'upgrade'}
+SURVEY_COMMANDS = {'doctor', 'move-leader', 'pki', 'status', 'top', 'upgrade'}
 
 # The developer's settings must not reach the programs under test, so they are removed from this process, once for all
 # children. The harness's own variables are among them, because the server warns about unknown ones.

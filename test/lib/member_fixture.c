@@ -301,14 +301,6 @@ int mf_member_add(struct member_fixture *m, const char *peer_url, uint64_t *out_
     return err;
 }
 
-int mf_set_quota(struct member_fixture *m, int64_t bytes)
-{
-    struct pending_request a;
-    pending_request_init(&a, m, CORE_SET_QUOTA);
-    a.as.quota.bytes = bytes;
-    return m->is_failed ? ERR_CLOSED : submit_and_wait(&a);
-}
-
 int mf_hash_kv(struct member_fixture *m, int64_t rev, struct mvcc_hash_value *out)
 {
     struct pending_request a;

@@ -73,8 +73,6 @@ int mf_alarm(struct member_fixture *m, int action, uint64_t member_id, int type)
 int mf_defrag(struct member_fixture *m);
 /* Adds a voter, which never starts, and sets *out_id to its ID. */
 int mf_member_add(struct member_fixture *m, const char *peer_url, uint64_t *out_id);
-/* Sets the backend quota. */
-int mf_set_quota(struct member_fixture *m, int64_t bytes);
 /* Computes HashKV at `rev` (0: the current revision). */
 int mf_hash_kv(struct member_fixture *m, int64_t rev, struct mvcc_hash_value *out);
 /* Proposes an encoded request of type `which` (WIRE_INTERNAL_*). The response body is appended to

@@ -192,8 +192,7 @@ static void on_request(struct core *c, struct core_request *r)
     case CORE_HASH:
     case CORE_HASH_KV:
     case CORE_VIEW:
-    case CORE_DEFRAG:
-    case CORE_SET_QUOTA: core_maintenance_start(c, r); break;
+    case CORE_DEFRAG: core_maintenance_start(c, r); break;
     case CORE_CATCH_UP: core_catch_up(c, r, NULL); break;
     case CORE_CONF_CHANGE: core_conf_request(c, r); break;
     case CORE_TRANSFER_LEADER: core_transfer(c, r); break;

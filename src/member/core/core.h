@@ -50,7 +50,7 @@ struct core_config {
     bool has_inherited_version; /* the cluster version comes from a restored snapshot */
     uint64_t request_bytes_max;
     uint32_t txn_ops_max;
-    int64_t quota_bytes; /* <= 0: no quota; CORE_SET_QUOTA changes it */
+    int64_t quota_bytes; /* <= 0: no quota */
     /* smaller quotas get no early rejection thresholds (quota.c) */
     uint64_t quota_floor_bytes;
     /* records per compaction batch; a large batch runs in slices */
@@ -115,7 +115,6 @@ enum core_job_kind {
     CORE_JOB_HASH_ALL,
     CORE_JOB_SNAPSHOT_META, /* fills `send->meta` and `send->v2_json` from the view */
     CORE_JOB_LOG_READ,      /* reads the range `read` from the WAL into `entries` */
-    CORE_JOB_SAVE_QUOTA,    /* persists `quota_bytes` for the next start */
     CORE_JOB_INDEX_FILE,    /* writes the next part of the index file (`index`) */
 };
 
@@ -134,7 +133,6 @@ struct core_job {
     struct raft_log_read read;
     struct raft_entry *entries; /* each holds a reference; the core frees them */
     size_t entry_count;
-    int64_t quota_bytes;
     int err;
 };
 
@@ -297,9 +295,6 @@ bool core_is_over_quota(const struct core *c, uint64_t cost);
 /* Returns true if the database is so close to its quota that writes which add data are rejected
  * (quota.c). */
 bool core_is_nearly_full(const struct core *c);
-/* Returns true if the database is nearly full, or if this member's NOSPACE alarm is raised and will
- * not clear at the current size. */
-bool core_is_out_of_space(const struct core *c);
 /* Returns the bytes that count against the quota. Free pages do not count. */
 uint64_t core_used_bytes(const struct core *c);
 /* Returns the used percentage of the quota, at most 100. Returns 0 without a quota. */

@@ -57,7 +57,7 @@ enum core_stage {
     CORE_STAGE_READ_INDEX,   /* read, until its round is confirmed */
     CORE_STAGE_WAIT_APPLIED, /* read, until applied >= wait */
     CORE_STAGE_READING,      /* read that builds its plan or fetches values */
-    CORE_STAGE_MAINTENANCE,  /* hash, view, defragmentation, quota change */
+    CORE_STAGE_MAINTENANCE,  /* hash, view, defragmentation */
     CORE_STAGE_CATCH_UP,     /* until applied >= wait: reads.catching_up */
     CORE_STAGE_TRANSFER,     /* until the transferee is leader: transfers */
     CORE_STAGE_PARKED,       /* proposed before the member was fenced: stop.parked */
@@ -129,7 +129,6 @@ struct core_quota {
     bool is_proposed;        /* a proposal to raise or clear the alarm is in flight */
     uint64_t below_since_ms; /* since when the alarm could be cleared; 0: it cannot */
     uint64_t rejections;     /* writes rejected since space was last available */
-    bool is_saving;          /* a job is persisting a new quota */
 };
 
 enum { CORE_FORECAST_SAMPLES = 12 }; /* covers one hour */
@@ -488,10 +487,6 @@ bool core_is_growth_rejected(const struct core *c, const struct core_proposal *p
 /* Fails `r` with ERR_RPC_NO_SPACE. If it exceeds the quota, the reply waits until the alarm is
  * raised. */
 void core_reject_no_space(struct core *c, struct core_request *r);
-/* Starts the job that persists a new quota, unless one is running. */
-void core_quota_change(struct core *c, struct core_quota_set *q);
-/* Applies the new quota after its job has finished with `err`. */
-void core_quota_changed(struct core *c, struct core_quota_set *q, int err);
 
 /* ---- quota_forecast.c ---- */
 
@@ -560,11 +555,11 @@ bool core_maintenance_run(struct core *c);
 void core_maintenance_stop(struct core *c);
 /* Restarts the waiting requests after the database was replaced. */
 void core_maintenance_restart(struct core *c);
-/* Accepts a hash, view, defragmentation or quota request. */
+/* Accepts a hash, view or defragmentation request. */
 void core_maintenance_start(struct core *c, struct core_request *r);
 /* Fails `r` with `err`, or marks it as canceled if its job is running. */
 void core_maintenance_cancel(struct core *c, struct core_request *r, int err);
-/* Handles a finished hash, index file or quota job. */
+/* Handles a finished hash or index file job. */
 void core_maintenance_job_done(struct core *c, struct core_job *job);
 /* Delays the reply `err` of an applied compaction until its removals are in the database file. */
 void core_wait_physical(struct core *c, struct core_proposal *p, int err);

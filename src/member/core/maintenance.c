@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Requests that work on the whole database file: hashes, snapshot views, defragmentation, quota
- * changes and physical compactions.
+ * Requests that work on the whole database file: hashes, snapshot views, defragmentation
+ * and physical compactions.
  *
  * The newest state is partly in the write buffer, but workers read only the file. A request
  * therefore forces a commit and waits until the file holds everything that was applied when it
@@ -146,7 +146,7 @@ static void run_defrag(struct core *c, struct core_defrag *d)
 /* It would wait for a commit that cannot succeed until another program frees disk space. */
 static bool is_blocked(struct core *c, const struct core_request *r)
 {
-    return core_is_commit_blocked(c) && r->kind != CORE_SET_QUOTA &&
+    return core_is_commit_blocked(c) &&
            (r->kind == CORE_DEFRAG || !state_machine_poll_durable(c->machine, r->wait));
 }
 
@@ -158,8 +158,6 @@ static void run(struct core *c, struct core_request *r)
         run_hash_kv(c, core_hash_of(r));
     } else if (r->kind == CORE_DEFRAG) {
         run_defrag(c, core_defrag_of(r));
-    } else if (r->kind == CORE_SET_QUOTA) {
-        core_quota_change(c, core_quota_set_of(r));
     } else if (state_machine_poll_durable(c->machine, r->wait)) {
         if (r->kind == CORE_HASH) {
             (void)core_job_push(c, CORE_JOB_HASH_ALL, r);
@@ -324,9 +322,6 @@ void core_maintenance_job_done(struct core *c, struct core_job *job)
         }
     } else if (job->kind == CORE_JOB_HASH_ALL) {
         core_hash_of(r)->hash.hash = job->hash_all;
-    } else if (job->kind == CORE_JOB_SAVE_QUOTA) {
-        core_quota_changed(c, core_quota_set_of(r), err);
-        err = 0;
     }
     finish_request(c, r, err);
 }

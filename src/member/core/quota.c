@@ -209,12 +209,12 @@ void core_raise_nospace(struct core *c)
 static void count_rejection(struct core *c)
 {
     if (c->quota.rejections++ == 0) {
-        log_warn(
-            "writes are rejected because the storage quota is nearly used up",
-            LOG_U64("used-bytes", core_used_bytes(c)),
-            LOG_I64("quota-bytes", c->config.quota_bytes),
-            LOG_STR("next",
-                    "delete keys and compact, or raise the quota with `cairnctl quota --set`"));
+        log_warn("writes are rejected because the storage quota is nearly used up",
+                 LOG_U64("used-bytes", core_used_bytes(c)),
+                 LOG_I64("quota-bytes", c->config.quota_bytes),
+                 LOG_STR("next",
+                         "delete keys and compact, or raise --quota-backend-bytes and restart the "
+                         "members one at a time"));
     }
 }
 
@@ -254,11 +254,6 @@ static bool is_below_disarm_limit(const struct core *c)
            (has_thresholds(c) && core_used_bytes(c) < quota - quota / 8);
 }
 
-bool core_is_out_of_space(const struct core *c)
-{
-    return core_is_nearly_full(c) || (has_nospace(c) && !is_below_disarm_limit(c));
-}
-
 static void maybe_disarm(struct core *c)
 {
     struct schema_alarm alarm;
@@ -290,32 +285,6 @@ void core_restore_manual_alarm(struct core *c)
         true);
     core_propose_internal(c, WIRE_INTERNAL_ALARM, buf_slice(&body), NULL);
     buf_deinit(&body);
-}
-
-/* ---- changing the quota at run time ---- */
-
-void core_quota_change(struct core *c, struct core_quota_set *q)
-{
-    if (c->quota.is_saving) {
-        return; /* changes are serialized, or an older value could be persisted last */
-    }
-    c->quota.is_saving = true;
-    core_job_push(c, CORE_JOB_SAVE_QUOTA, &q->req)->quota_bytes = q->bytes;
-}
-
-void core_quota_changed(struct core *c, struct core_quota_set *q, int err)
-{
-    ensure(c->quota.is_saving);
-    c->quota.is_saving = false;
-    q->is_persisted = err == 0;
-    if (!c->config.is_standby) { /* there, the saved value applies after a promotion */
-        c->config.quota_bytes = q->bytes == 0 ? LIMIT_QUOTA_BYTES_DEFAULT : q->bytes;
-    }
-    log_info("changed the storage quota", LOG_I64("quota-size-bytes", c->config.quota_bytes));
-    if (err != 0) {
-        log_warn("failed to save the new storage quota; the old quota applies after a restart",
-                 LOG_ERR(err));
-    }
 }
 
 /* ---- lifecycle ---- */

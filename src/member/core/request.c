@@ -12,7 +12,6 @@ static const size_t sizes[] = {
     [CORE_HASH_KV] = sizeof(struct core_hash),
     [CORE_VIEW] = sizeof(struct core_view),
     [CORE_DEFRAG] = sizeof(struct core_defrag),
-    [CORE_SET_QUOTA] = sizeof(struct core_quota_set),
     [CORE_CATCH_UP] = sizeof(struct core_request),
     [CORE_CONF_CHANGE] = sizeof(struct core_member_change),
     [CORE_TRANSFER_LEADER] = sizeof(struct core_transfer),
@@ -68,7 +67,6 @@ bool core_request_is_write(struct core_request *r)
     case CORE_CATCH_UP: return false;
     case CORE_PROPOSE: return !is_read_only(core_proposal_of(r));
     case CORE_DEFRAG:
-    case CORE_SET_QUOTA:
     case CORE_CONF_CHANGE:
     case CORE_TRANSFER_LEADER:
     case CORE_RAISE_COMPAT_VERSION:
@@ -86,8 +84,7 @@ int core_standby_check(struct core_request *r)
         return read->is_serializable || read->caller == NULL ? 0 : ERR_RPC_STANDBY_READ;
     }
     uint32_t which = r->kind == CORE_PROPOSE ? core_proposal_of(r)->which : 0;
-    bool is_maintenance =
-        r->kind == CORE_DEFRAG || r->kind == CORE_SET_QUOTA || which == WIRE_INTERNAL_ALARM;
+    bool is_maintenance = r->kind == CORE_DEFRAG || which == WIRE_INTERNAL_ALARM;
     return is_maintenance || which == WIRE_INTERNAL_STANDBY || !core_request_is_write(r)
                ? 0
                : ERR_RPC_STANDBY_WRITE;

@@ -24,15 +24,14 @@ struct core_client_queue;
 
 /* Each comment starts with the struct that the kind uses. */
 enum core_kind {
-    CORE_PROPOSE,   /* core_proposal: replicated through Raft; completes when applied */
-    CORE_RANGE,     /* core_read: a range request; yields a plan */
-    CORE_TXN_READ,  /* core_read: a read-only transaction; yields a response */
-    CORE_BARRIER,   /* core_read: only waits for the read index (MemberList, health) */
-    CORE_HASH,      /* core_hash: Maintenance.Hash */
-    CORE_HASH_KV,   /* core_hash: Maintenance.HashKV at `rev` */
-    CORE_VIEW,      /* core_view: a view of all applied state (snapshot save) */
-    CORE_DEFRAG,    /* core_defrag: shrinks the file to its contents */
-    CORE_SET_QUOTA, /* core_quota_set: changes this member's quota */
+    CORE_PROPOSE,  /* core_proposal: replicated through Raft; completes when applied */
+    CORE_RANGE,    /* core_read: a range request; yields a plan */
+    CORE_TXN_READ, /* core_read: a read-only transaction; yields a response */
+    CORE_BARRIER,  /* core_read: only waits for the read index (MemberList, health) */
+    CORE_HASH,     /* core_hash: Maintenance.Hash */
+    CORE_HASH_KV,  /* core_hash: Maintenance.HashKV at `rev` */
+    CORE_VIEW,     /* core_view: a view of all applied state (snapshot save) */
+    CORE_DEFRAG,   /* core_defrag: shrinks the file to its contents */
     /* core_request: waits until the current commit index is applied; ERR_RPC_TIMEOUT_WAIT_APPLIED
      * after 1 s */
     CORE_CATCH_UP,
@@ -153,12 +152,6 @@ struct core_defrag {
     uint64_t ticket; /* private: from state_machine_defrag_request; 0: not started */
 };
 
-struct core_quota_set {
-    struct core_request req;
-    int64_t bytes;     /* input; like the flag: 0 = default, negative = no quota */
-    bool is_persisted; /* output: it survives a restart unless the flag changes */
-};
-
 enum core_member_op {
     CORE_MEMBER_ADD,
     CORE_MEMBER_ADD_LEARNER,
@@ -221,7 +214,6 @@ union core_any_request {
     struct core_hash hash;
     struct core_view view;
     struct core_defrag defrag;
-    struct core_quota_set quota;
     struct core_member_change change;
     struct core_transfer transfer;
     struct core_renewal renewal;
@@ -265,13 +257,6 @@ static inline struct core_defrag *core_defrag_of(struct core_request *r)
 {
     ensure(r->kind == CORE_DEFRAG);
     return container_of(r, struct core_defrag, req);
-}
-
-/* Returns the quota request that contains `r`. */
-static inline struct core_quota_set *core_quota_set_of(struct core_request *r)
-{
-    ensure(r->kind == CORE_SET_QUOTA);
-    return container_of(r, struct core_quota_set, req);
 }
 
 /* Returns the view request that contains `r`. */

@@ -418,6 +418,7 @@ static int make_core(struct boot *b)
     ensure(dc->heartbeat_ms > 0);
     struct strv client_urls = {0};
     int err = urls_parse_list(dc->advertise_client_urls, &client_urls, NULL);
+    d->quota_bytes = quota_of(d);
     struct core_config cc = {
         .replica = replica_config_of(b),
         .cluster_id = b->metadata.cluster_id,
@@ -429,8 +430,8 @@ static int make_core(struct boot *b)
         .has_inherited_version = pin_check_is_version_inherited(&b->snap, &b->contents),
         .request_bytes_max = dc->request_bytes_max,
         .txn_ops_max = dc->txn_ops_max,
-        .quota_bytes =
-            dc->is_standby ? -1 : quota_of(d), /* a standby must hold all that its source does */
+        /* a standby must hold all that its source does */
+        .quota_bytes = dc->is_standby ? -1 : d->quota_bytes,
         .quota_floor_bytes =
             dc->quota_floor_bytes == 0 ? LIMIT_QUOTA_FLOOR_BYTES : dc->quota_floor_bytes,
         .compaction_batch =

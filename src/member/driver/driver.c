@@ -410,14 +410,9 @@ void driver_cancel(struct driver *d, struct core_request *r)
     driver_step(d, &ev);
 }
 
-void driver_quota_flag_set(struct driver *d, int64_t quota_bytes)
+int64_t driver_quota_bytes(const struct driver *d)
 {
-    d->config.quota_bytes = quota_bytes;
-}
-
-int64_t driver_quota_flag(const struct driver *d)
-{
-    return d->config.quota_bytes;
+    return d->quota_bytes;
 }
 
 int driver_message(struct driver *d, const struct raft_message *m)

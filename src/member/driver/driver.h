@@ -168,11 +168,9 @@ void driver_start(struct driver *d);
 void driver_submit(struct driver *d, struct core_request *r);
 /* Cancels a submitted request. Its reply still follows, and a write may still be applied. */
 void driver_cancel(struct driver *d, struct core_request *r);
-/* Records a new value of the quota flag after a configuration reload. Follow it with
- * CORE_SET_QUOTA, which overrides any quota that was set at run time. */
-void driver_quota_flag_set(struct driver *d, int64_t quota_bytes);
-/* Returns the current value of the quota flag: 0 = default, negative = none. */
-int64_t driver_quota_flag(const struct driver *d);
+/* Returns the quota from the flag or from quota_file.h, or a negative value if there is none. A
+ * standby enforces it only after its promotion. */
+int64_t driver_quota_bytes(const struct driver *d);
 
 /* ---- events from the transport; arguments are borrowed ---- */
 

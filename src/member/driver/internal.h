@@ -145,6 +145,7 @@ struct driver {
     char *wal_dir;
     /* with --wal-dir, WAL latency and space do not reflect the database's disk */
     bool has_separate_wal_dir;
+    int64_t quota_bytes; /* see driver_quota_bytes */
     char *snap_dir;
     struct db_generation_options db_options; /* shared by all db generations */
     struct db_generation *db;

@@ -18,7 +18,6 @@
 #include "base/log.h"
 #include "core/conditions.h"
 #include "driver/internal.h"
-#include "driver/quota_file.h"
 #include "membership/v2store.h"
 #include "snap/snap.h"
 
@@ -542,7 +541,6 @@ struct work_job {
     struct driver *driver;
     struct core_job *core_job;
     struct wal_cursor cursor;  /* LOG_READ */
-    int64_t quota_flag_bytes;  /* SAVE_QUOTA */
     struct hash_progress hash; /* HASH of a compaction */
     uint64_t ns;
     /* FETCH: hit a corrupt page; LOG_READ: failed repeatedly; HASH: no budget */
@@ -674,13 +672,6 @@ static int run_log_read(struct work_job *w)
     return err;
 }
 
-static int run_save_quota(const struct work_job *w)
-{
-    const struct quota_file q = {.quota_bytes = w->core_job->quota_bytes,
-                                 .flag_bytes = w->quota_flag_bytes};
-    return quota_file_write(w->driver->env->disk, w->driver->config.data_dir, &q);
-}
-
 static void work_run(struct env_job *j)
 {
     struct work_job *w = container_of(j, struct work_job, job);
@@ -695,7 +686,6 @@ static void work_run(struct env_job *j)
         break;
     case CORE_JOB_SNAPSHOT_META: job->err = send_fill(job->send); break;
     case CORE_JOB_LOG_READ: job->err = run_log_read(w); break;
-    case CORE_JOB_SAVE_QUOTA: job->err = run_save_quota(w); break;
     case CORE_JOB_INDEX_FILE: job->err = state_machine_index_run(job->index); break;
     }
     w->ns = driver_now_ns(w->driver) - t0;
@@ -813,7 +803,6 @@ void driver_job_start(struct driver *d, struct core_job *job)
     w->core_job = job;
     w->db = d->db;
     w->hash.budget_bytes = HASH_SLICE_BYTES; /* a small database is hashed without a delay */
-    w->quota_flag_bytes = d->config.quota_bytes;
     if (job->kind == CORE_JOB_LOG_READ) {
         const struct wal_read_cursor *cursor = cursor_of(d, job->read.to);
         w->cursor = cursor->at;

@@ -1,19 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "driver/quota_file.h"
 
-#include <inttypes.h>
-
 #include "base/json.h"
 #include "base/log.h"
 #include "env/data_dir.h"
-
-enum { DIR_MODE = 0700, FILE_MODE = 0600 };
-
-void quota_file_format(const struct quota_file *q, struct buf *out)
-{
-    buf_printf(out, "{\"quota\":%" PRId64 ",\"flag\":%" PRId64 "}\n", q->quota_bytes,
-               q->flag_bytes);
-}
 
 int quota_file_parse(struct slice text, struct quota_file *out)
 {
@@ -41,19 +31,6 @@ int quota_file_parse(struct slice text, struct quota_file *out)
     return 0;
 }
 
-int quota_file_write(struct env_disk *disk, const char *data_dir, const struct quota_file *q)
-{
-    struct buf text = BUF_INIT;
-    char *path = data_dir_path(data_dir, DATA_DIR_QUOTA), *dir = env_path_dir(path);
-    quota_file_format(q, &text);
-    int err = env_mkdir_all(disk, dir, DIR_MODE);
-    err = err != 0 ? err : env_write_file(disk, path, buf_slice(&text), FILE_MODE);
-    mem_free(dir);
-    mem_free(path);
-    buf_deinit(&text);
-    return err;
-}
-
 int64_t quota_file_load(struct env_disk *disk, const char *data_dir, int64_t flag_bytes)
 {
     struct buf text = BUF_INIT;
@@ -69,9 +46,10 @@ int64_t quota_file_load(struct env_disk *disk, const char *data_dir, int64_t fla
         (void)disk->ops->unlink(disk, path);
         q.quota_bytes = flag_bytes;
     } else if (q.quota_bytes != flag_bytes) {
-        log_info(
-            "using the storage quota that was set at run time instead of --quota-backend-bytes",
-            LOG_I64("quota-size-bytes", q.quota_bytes), LOG_I64("flag-quota-bytes", flag_bytes));
+        log_info("using the storage quota that an earlier release has stored instead of "
+                 "--quota-backend-bytes",
+                 LOG_I64("quota-size-bytes", q.quota_bytes),
+                 LOG_I64("flag-quota-bytes", flag_bytes));
     }
     mem_free(path);
     buf_deinit(&text);

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Persists a quota that was changed at run time, so that it survives a restart.
+ * Reads a quota that Cairn 0.4.0 or earlier has stored. Later releases never write one.
  *
  *     <data dir>/member/cairn/quota     {"quota":17179869184,"flag":8589934592}
  *
  * The file also records the value that the quota flag had at the time. The stored quota applies
  * only while the flag keeps that value, so a changed flag wins. etcd ignores the directory.
  *
- * Thread: any, but only one per data directory. The file functions block.
+ * Thread: any, but only one per data directory. quota_file_load blocks.
  */
 #ifndef DRIVER_QUOTA_FILE_H
 #define DRIVER_QUOTA_FILE_H
@@ -21,13 +21,8 @@ struct quota_file {
 
 enum { QUOTA_FILE_BYTES_MAX = 4096 };
 
-/* Appends the file's JSON line to `out`. */
-void quota_file_format(const struct quota_file *q, struct buf *out);
 /* Parses the file's contents. Returns ERR_MALFORMED for invalid JSON or a missing field. */
 MUST_USE int quota_file_parse(struct slice text, struct quota_file *out);
-/* Writes the file durably. Returns 0 or the disk's error. */
-MUST_USE int quota_file_write(struct env_disk *disk, const char *data_dir,
-                              const struct quota_file *q);
 /* Returns the quota to start with: the stored one if it was saved with the same `flag_bytes`,
  * otherwise `flag_bytes`. Removes a file with a different flag value, and logs an unreadable
  * one. */

@@ -25,16 +25,28 @@ static void collect_alarms(struct core *core, struct condition_set *set)
     }
 }
 
+static void collect_quota(const struct node *n, struct condition_set *set)
+{
+    const struct core *core = driver_core(n->parts.driver);
+    int64_t quota = driver_quota_bytes(n->parts.driver), flag = n->config.driver.quota_bytes;
+    if (quota != (flag == 0 ? LIMIT_QUOTA_BYTES_DEFAULT : flag)) {
+        condition_raise(set, CONDITION_QUOTA_STORED, "%" PRId64 " bytes", quota);
+    }
+    uint64_t percent = quota > 0 ? core_used_bytes(core) * 100 / (uint64_t)quota : 0;
+    if (percent >= HEALTH_QUOTA_PERCENT && !core_is_nearly_full(core)) {
+        condition_raise(set,
+                        n->config.driver.is_standby ? CONDITION_STANDBY_QUOTA_LOW
+                                                    : CONDITION_QUOTA_USAGE_HIGH,
+                        "%" PRIu64 " %% is used", percent);
+    }
+}
+
 static void collect_raft(const struct node *n, struct condition_set *set)
 {
     struct core_status st;
     core_status(driver_core(n->parts.driver), &st);
     if (st.leader != 0 && st.applied >= st.committed) {
         service_stale_watches_raise(n->parts.service, set);
-    }
-    uint64_t percent = st.quota > 0 ? st.db_used * 100 / (uint64_t)st.quota : 0;
-    if (percent >= HEALTH_QUOTA_PERCENT && !core_is_nearly_full(driver_core(n->parts.driver))) {
-        condition_raise(set, CONDITION_QUOTA_USAGE_HIGH, "%" PRIu64 " %% is used", percent);
     }
     condition_raise_if(set, CONDITION_NO_LEADER, st.leader == 0);
     condition_raise_if(set, CONDITION_LEARNER, st.raft.is_learner);
@@ -168,6 +180,7 @@ void node_conditions(void *arg, struct condition_set *set)
     }
     collect_alarms(driver_core(driver), set);
     collect_raft(n, set);
+    collect_quota(n, set);
     if (core_is_diverged(driver_core(driver)) && n->page_repair.marker != RESYNC_MARKER_DIVERGED) {
         condition_raise(set, CONDITION_DATA_DIVERGED,
                         "do not restart it yet: this is not recorded on its disk, so a restart "

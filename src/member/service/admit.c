@@ -23,8 +23,7 @@ static bool is_allowed_on_learner(const struct grpc_method *m, struct slice msg)
     static const char maintenance[] = "etcdserverpb.Maintenance";
     return is_method(m, maintenance, "Status") || is_method(m, maintenance, "Snapshot") ||
            strcmp(m->service, UPGRADE_SERVICE) == 0 || strcmp(m->service, BACKUP_SERVICE) == 0 ||
-           strcmp(m->service, SPACE_SERVICE) == 0 || strcmp(m->service, TOP_SERVICE) == 0 ||
-           strcmp(m->service, CONDITIONS_SERVICE) == 0 ||
+           strcmp(m->service, TOP_SERVICE) == 0 || strcmp(m->service, CONDITIONS_SERVICE) == 0 ||
            (is_method(m, "etcdserverpb.KV", "Range") && is_serializable_range(msg));
 }
 

@@ -27,6 +27,15 @@ static void append_condition(struct buf *out, const struct condition *c, const c
     buf_deinit(&row);
 }
 
+static void append_usage(const struct service *s, struct buf *out)
+{
+    struct core_status st;
+    core_status(s->core, &st);
+    uint64_t full_in_ms = core_time_to_quota_ms(s->core);
+    wire_append_u64(out, 9, st.db_used);
+    wire_append_u64(out, 10, full_in_ms == UINT64_MAX ? 0 : full_in_ms / 1000 + 1);
+}
+
 static void on_message(struct grpc_call *call, struct slice msg)
 {
     struct service *s = grpc_call_service(call);
@@ -45,6 +54,7 @@ static void on_message(struct grpc_call *call, struct slice msg)
     if (s->o.append_health != NULL) {
         s->o.append_health(s->o.observer_arg, call, out);
     }
+    append_usage(s, out);
     grpc_call_finish_unary(call, buf_slice(out));
 }
 

@@ -21,7 +21,6 @@
 
 #define UPGRADE_SERVICE "cairnpb.Upgrade"
 #define BACKUP_SERVICE "cairnpb.Backup"
-#define SPACE_SERVICE "cairnpb.Space"
 #define STANDBY_SERVICE "cairnpb.Standby"
 #define TOP_SERVICE "cairnpb.Top"
 #define CONDITIONS_SERVICE "cairnpb.Health"
@@ -59,7 +58,6 @@ struct service_call {
         struct core_hash hash;
         struct core_view view;
         struct core_member_change change;
-        struct core_quota_set quota;
         struct core_transfer transfer;
     };
     struct service *service;
@@ -301,8 +299,6 @@ void election_register(struct service *s, struct grpc_server *server);
 void upgrade_register(struct service *s, struct grpc_server *server);
 /* Registers cairnpb.Backup. */
 void backup_register(struct service *s, struct grpc_server *server);
-/* Registers cairnpb.Space. */
-void space_register(struct service *s, struct grpc_server *server);
 /* Registers cairnpb.Health. */
 void conditions_register(struct service *s, struct grpc_server *server);
 /* Returns ERR_RPC_STANDBY_USERS if no client may read keys, even without authentication; or 0. */

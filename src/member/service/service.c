@@ -56,7 +56,6 @@ void service_register(struct service *s, struct grpc_server *server)
     auth_register(s, server);
     upgrade_register(s, server);
     backup_register(s, server);
-    space_register(s, server);
     standby_register(s, server);
     top_register(s, server);
     health_register(s, server);

@@ -223,8 +223,6 @@ static const struct row {
     {"Watch", NULL, READS, {{0}}},
     {"Health", NULL, READS, {{0}}},
     {"Top", NULL, READS, {{0}}},
-    {"Space", "SetQuota", CHANGES, {{"quota", FORM_NUMBER, {1}}}},
-    {"Space", NULL, READS, {{0}}},
     {"Standby", "Promote", CHANGES, {{"force", FORM_NUMBER, {1}}}},
     {"Standby", "Reseed", CHANGES, {{0}}},
     {"Standby", NULL, READS, {{0}}},

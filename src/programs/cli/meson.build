@@ -2,7 +2,7 @@ cli_deps = [base_dep, wire_dep, proto_dep, schema_dep]
 cli_lib = static_library('cairn_cli',
   files('cli.c', 'complete.c', 'env.c', 'failure.c', 'flag.c', 'help.c', 'compat_mode.c', 'print.c',
     'print_auth.c', 'print_cluster.c', 'print_json.c', 'print_kv.c', 'print_table.c', 'print_text.c',
-    'size.c', 'tool_rules.c', 'wrap.c'),
+    'tool_rules.c', 'wrap.c'),
   include_directories: inc, dependencies: cli_deps)
 cli_dep = declare_dependency(link_with: cli_lib, include_directories: inc,
   dependencies: cli_deps)

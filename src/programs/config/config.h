@@ -116,8 +116,8 @@ void config_infer_local_address(struct config *c);
 void config_log_listeners(const struct config *c);
 /* Logs "starting an etcd server" with all settings. */
 void config_log_starting(const struct config *c, bool is_initialized);
-/* Logs the quota and "now serving ...". `quota_bytes` is the effective quota, which `cairnctl quota
- * --set` may have raised above the flag. */
+/* Logs the quota and "now serving ...". `quota_bytes` is the effective quota, which can differ
+ * from the flag (driver/quota_file.h). */
 void config_log_serving(const struct config *c, uint64_t member_id, int64_t quota_bytes);
 /* Logs `msg`, which is "closing etcd server" or "closed etcd server", with etcd's fields. */
 void config_log_closing(const struct config *c, const char *msg);

@@ -581,12 +581,6 @@ static const struct cli_cmd backup_cmds[] = {
     END,
 };
 
-static const struct cli_flag quota_flags[] = {
-    {"set", 0, CLI_STRING, NULL, "set this quota on all members, such as 16GiB or 500MB"},
-    {"running-only", 0, CLI_BOOL, NULL, "with --set, skip unreachable members"},
-    FLAGS_END,
-};
-
 static const struct cli_flag doctor_flags[] = {
     {"bundle", 0, CLI_STRING, NULL, "also write an archive for a bug report to FILE.tar.gz"},
     FLAGS_END,
@@ -677,21 +671,6 @@ static const struct cli_cmd root_cmds[] = {
      .persistent = backup_flags,
      .group = "cluster",
      .subs = backup_cmds,
-     .is_cairn_only = true},
-    {.use = "quota [options]",
-     .brief = "Show or change the storage quota of the members",
-     .detail = "Shows each member's database usage and quota, and estimates when the quota will be "
-               "reached.\n\n"
-               "--set changes the quota of all members without a restart. A member keeps the new "
-               "quota across restarts until its --quota-backend-bytes changes. If a member is "
-               "unreachable, nothing is changed, unless you add --running-only.\n\n"
-               "With -w json, the output has one line per member. \"kept\": false means that the "
-               "member could not save the quota, and returns to the old one when it restarts.",
-     .example = "  @ quota\n"
-                "  @ quota --set 16GiB",
-     .group = "cluster",
-     .flags = quota_flags,
-     .run = ctl_run_quota,
      .is_cairn_only = true},
     {.use = "upgrade <subcommand>",
      .brief = "Finish a rolling upgrade. See `@ upgrade --help`",

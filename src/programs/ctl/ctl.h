@@ -214,8 +214,6 @@ int ctl_run_upgrade_finish(struct cli_ctx *ctx);
 int ctl_run_member_check(struct cli_ctx *ctx);
 /* Runs `member replace`. */
 int ctl_run_member_replace(struct cli_ctx *ctx);
-/* Runs `quota`. */
-int ctl_run_quota(struct cli_ctx *ctx);
 /* Runs `doctor`. */
 int ctl_run_doctor(struct cli_ctx *ctx);
 /* Runs `console`. */

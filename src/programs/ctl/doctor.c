@@ -434,6 +434,43 @@ static void put_migration(struct buf *out, const struct doctor_state *s,
     buf_deinit(&next);
 }
 
+/* Returns the member that reports the highest usage of its quota, or NULL if none reports any. */
+static const struct doctor_member *fullest_member(const struct doctor_state *s)
+{
+    const struct doctor_member *fullest = NULL;
+    double highest = 0;
+    for (size_t i = 0; i < s->count; i++) {
+        const struct doctor_member *m = &s->members[i];
+        double usage = m->quota_bytes > 0 ? (double)m->used_bytes / m->quota_bytes : 0;
+        if (usage > highest) {
+            highest = usage;
+            fullest = m;
+        }
+    }
+    return fullest;
+}
+
+static void put_quota(struct buf *out, const struct doctor_state *s)
+{
+    const struct doctor_member *m = fullest_member(s);
+    if (m == NULL) {
+        return;
+    }
+    struct buf text = BUF_INIT;
+    put_member_prefix(&text, m);
+    gocompat_size(&text, m->used_bytes);
+    buf_append_cstr(&text, " of ");
+    gocompat_size(&text, (uint64_t)m->quota_bytes);
+    buf_printf(&text, " used (%.0f %%)", 100 * (double)m->used_bytes / m->quota_bytes);
+    if (m->full_in_s > 0) {
+        buf_append_cstr(&text, "; at the last hour's growth rate, full in ");
+        condition_duration_text(&text, (double)m->full_in_s);
+    }
+    buf_printf(out, "%-*s", INDENT, "quota");
+    put_wrapped(out, buf_slice(&text));
+    buf_deinit(&text);
+}
+
 void doctor_print(const struct doctor_state *s, const struct doctor_findings *f, struct buf *out)
 {
     if (f->count == 0) {
@@ -457,6 +494,7 @@ void doctor_print(const struct doctor_state *s, const struct doctor_findings *f,
         }
         buf_deinit(&text);
     }
+    put_quota(out, s);
     if (doctor_etcd_count(s) > 0) {
         put_migration(out, s, f);
     }
@@ -512,6 +550,21 @@ static void put_migration_json(struct buf *out, const struct doctor_state *s,
     buf_deinit(&next);
 }
 
+static void put_quota_json(struct buf *out, const struct doctor_state *s)
+{
+    const struct doctor_member *m = fullest_member(s);
+    if (m == NULL) {
+        return;
+    }
+    buf_printf(out, ",\"quota\":{\"used_bytes\":%" PRIu64 ",\"quota_bytes\":%.0f", m->used_bytes,
+               m->quota_bytes);
+    if (m->full_in_s > 0) {
+        buf_printf(out, ",\"full_in_s\":%" PRIu64, m->full_in_s);
+    }
+    put_field(out, "member", slice_cstr(m->name));
+    buf_append_byte(out, '}');
+}
+
 void doctor_print_json(const struct doctor_state *s, const struct doctor_findings *f,
                        struct buf *out)
 {
@@ -522,6 +575,7 @@ void doctor_print_json(const struct doctor_state *s, const struct doctor_finding
         put_finding(out, s, &f->items[i]);
     }
     buf_append_byte(out, ']');
+    put_quota_json(out, s);
     if (doctor_etcd_count(s) > 0) {
         put_migration_json(out, s, f);
     }

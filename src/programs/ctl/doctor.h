@@ -77,10 +77,11 @@ struct doctor_member {
     double db_bytes;
     double in_use_bytes;
     double quota_bytes;
-    double clock_offset_s;   /* positive if its clock is ahead of the local one */
-    double fsync_p99_s;      /* WAL fsync latency */
-    double round_trip_p99_s; /* to the slowest peer */
-    double fd_usage;         /* open file descriptors as a fraction of the limit */
+    uint64_t used_bytes, full_in_s; /* see api/conditions.proto; 0 if not reported */
+    double clock_offset_s;          /* positive if its clock is ahead of the local one */
+    double fsync_p99_s;             /* WAL fsync latency */
+    double round_trip_p99_s;        /* to the slowest peer */
+    double fd_usage;                /* open file descriptors as a fraction of the limit */
     double elections_per_hour;
     double certificate_left_s; /* until its server certificate expires */
     bool has_metrics;          /* its /metrics was readable */
@@ -191,6 +192,8 @@ void doctor_migration_next_step(const struct doctor_state *s, const struct docto
 /* Appends the oldest etcd release of the member's minor version that applies entries as Cairn does,
  * such as "3.5.33". Appends nothing if Cairn does not support that minor version. */
 void doctor_put_recommended_release(const struct doctor_member *m, struct buf *out);
+/* Returns 1 if another member is known to have a larger quota, otherwise 0. */
+double doctor_has_smaller_quota(const struct doctor_state *s, const struct doctor_member *m);
 /* Appends --quota-backend-bytes with the largest quota of any member, or without a value if no quota
  * is known. */
 void doctor_put_quota_setting(const struct doctor_state *s, struct buf *out);

@@ -118,6 +118,8 @@ MEASURE(lacks_metrics, m->has_status && !m->has_metrics)
 MEASURE(has_unread_conditions, m->has_unread_conditions)
 MEASURE(is_leaderless, m->has_status && m->leader == 0)
 MEASURE(certificate_left_s, m->certificate_left_s)
+/* With an etcd member, migration_quota reports it. */
+MEASURE(has_smaller_quota, doctor_etcd_count(s) == 0 && doctor_has_smaller_quota(s, m) > 0)
 /* Only etcd counts the whole file. */
 MEASURE(quota_usage,
         m->quota_bytes > 0 ? (m->is_etcd ? m->db_bytes : m->in_use_bytes) / m->quota_bytes : NAN)
@@ -204,7 +206,8 @@ static double are_passwords_unencrypted(const struct doctor_state *s)
 
 #define FREE_SPACE                                                                                 \
     "Delete unneeded keys and run `cairnctl compaction REVISION` (`cairnctl get x -w fields` "     \
-    "shows the current revision), or raise the quota with `cairnctl quota --set SIZE`."
+    "shows the current revision), or raise --quota-backend-bytes and restart the members one "     \
+    "at a time."
 #define SET_CLOCK                                                                                  \
     "Certificate checks and log timestamps depend on it. Run `timedatectl set-ntp true` on that "  \
     "machine, and check that it reaches a time server."
@@ -281,6 +284,10 @@ const struct doctor_check doctor_checks[] = {
      .needs_quorum = true,
      .message = "uses $V of its quota; new keys are rejected when it is nearly full",
      .remedy = FREE_SPACE},
+    {"quota_mismatch", DOCTOR_WARNING, "quota_mismatch", .measure_member = has_smaller_quota,
+     .message = "has a smaller quota than another member; when it reaches that quota, its NOSPACE "
+                "alarm stops writes on all members",
+     .remedy = "Restart it with $Q."},
     {"space", DOCTOR_NOTE, "database_fragmented", .measure_member = unused_fraction, .limit = 0.50,
      .unit = DOCTOR_FRACTION, .message = "$V of its database file is unused",
      .remedy = "To release the disk space now, run `cairnctl --endpoints=$E defrag`."},

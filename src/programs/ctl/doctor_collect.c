@@ -256,6 +256,8 @@ static int conditions_decode(struct ctl *c, struct slice msg, struct doctor_memb
         all[m->condition_count++] = check_of(c, r.conditions[i]);
     }
     m->conditions = all;
+    m->used_bytes = r.used_bytes;
+    m->full_in_s = r.full_in_s;
     m->judges_itself = r.judges_itself;
     m->replaces_itself = r.replaces_itself;
     m->ca_digests = wire_pb_slice(r.ca_digests);

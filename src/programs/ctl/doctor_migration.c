@@ -143,7 +143,7 @@ static double lacks_command_line(const struct doctor_state *s, const struct doct
     return is_responding_etcd(m) && m->rejected_flags == NULL;
 }
 
-static double has_smaller_quota(const struct doctor_state *s, const struct doctor_member *m)
+double doctor_has_smaller_quota(const struct doctor_state *s, const struct doctor_member *m)
 {
     return quota_of(m) < largest_quota(s);
 }
@@ -198,10 +198,10 @@ const struct doctor_check doctor_migration_checks[] = {
      .measure_member = has_rejected_flags, .message = "has flags that Cairn rejects: $F",
      .remedy = "Remove them from its command line, and restart it."},
     {"migration-quota", DOCTOR_WARNING, "migration_quota", BLOCKS,
-     .measure_member = has_smaller_quota,
+     .measure_member = doctor_has_smaller_quota,
      .message = "has a smaller quota than another member; when it reaches that quota, its NOSPACE "
                 "alarm stops writes on all members",
-     .remedy = "Restart it with $Q. On a Cairn member, also check `cairnctl quota`."},
+     .remedy = "Restart it with $Q."},
     /* Cairn rejects new keys at 15/16 of the quota (core/quota.c). The limit leaves a margin. */
     {"migration-space", DOCTOR_WARNING, "migration_quota", BLOCKS, .measure_member = quota_in_use,
      .limit = 0.9, .unit = DOCTOR_FRACTION,

@@ -174,8 +174,9 @@ static const struct {
     {ERR_RPC_INVALID_AUTH_TOKEN,
      "  The token is invalid or has expired. Log in with --user=NAME.\n"},
     {ERR_RPC_NO_SPACE,
-     "  The database has reached its quota. `cairnctl quota` shows the usage.\n"
-     "  Raise the quota with `cairnctl quota --set=SIZE`, or delete keys and compact the history.\n"
+     "  The database has reached its quota. `cairnctl doctor` shows the usage.\n"
+     "  Delete keys and compact the history, or raise --quota-backend-bytes and restart the\n"
+     "  members one at a time.\n"
      "  Writes resume about 10 s after space is available. If they do not, run `cairnctl "
      "doctor`.\n"},
     {ERR_RPC_NO_BACKUP,

@@ -13,7 +13,7 @@ ctl_lib = static_library('cairn_ctl',
     'settings.c', 'tmpdir.c', 'bootstrap.c', 'bundle.c', 'call.c', 'check.c',
     'check_stats.c', 'cmds.c', 'console.c', 'ctl.c', 'decode.c', 'discovery.c', 'doctor_cmd.c', 'doctor_etcd.c', 'endpoint.c', 'kv.c', 'lease.c',
     'lock.c', 'doctor_collect.c', 'doctor_member_lists.c', 'maintenance.c', 'member.c', 'member_query.c', 'mirror.c', 'recovery_point.c', 'range_pager.c', 'endpoint_select.c',
-    'peer_port.c', 'quota.c', 'member_check.c', 'member_replace.c', 'runtime.c', 'snapshot.c', 'standby.c', 'top_cmd.c', 'error_report.c', 'undo_cmd.c', 'upgrade.c',
+    'peer_port.c', 'member_check.c', 'member_replace.c', 'runtime.c', 'snapshot.c', 'standby.c', 'top_cmd.c', 'error_report.c', 'undo_cmd.c', 'upgrade.c',
     'config_apply.c', 'config_file.c', 'install.c', 'install_plan.c', 'pki_cmd.c', 'pki_export.c', 'pki_rotate.c', 'restore.c', 'service.c', 'version.c', 'watch.c'),
   include_directories: inc, dependencies: ctl_deps)
 ctl_dep = declare_dependency(link_with: ctl_lib, include_directories: inc,

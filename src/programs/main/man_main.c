@@ -11,7 +11,7 @@
 
 static const char ctl_intro[] =
     "@ is the command-line client for Cairn and etcd clusters. It has the commands, flags, output "
-    "formats and exit codes of etcdctl, and adds doctor, top, backup, quota, upgrade and member "
+    "formats and exit codes of etcdctl, and adds doctor, top, backup, upgrade and member "
     "replace. A command name can be abbreviated to any unique prefix.\n"
     ".PP\n"
     "Each global flag can also be set with an environment variable: ETCDCTL_ followed by the "

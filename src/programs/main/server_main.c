@@ -340,22 +340,6 @@ static void on_signal(void *arg, int signo)
     server_run_stop(&p->run);
 }
 
-/* The quota is the only setting of the file that can change at run time. */
-static void reload_quota(struct program *p)
-{
-    struct flags reloaded;
-    struct buf error = BUF_INIT;
-    flags_init(&reloaded);
-    if (config_load_file(&reloaded, p->env->disk, p->config_file, &error) == RC_CONTINUE) {
-        server_quota_reload(p->run.server, flag_int(&reloaded, FLAG_ID_QUOTA_BACKEND_BYTES));
-    } else {
-        log_warn("cannot reload the configuration file; the quota is unchanged",
-                 LOG_STR("path", p->config_file), LOG_STR("error", buf_cstr(&error)));
-    }
-    flags_deinit(&reloaded);
-    buf_deinit(&error);
-}
-
 /* Handles SIGHUP (`systemctl reload`). It never stops the member, even if there is nothing to
  * reload. */
 static void on_hangup(void *arg, int signo)
@@ -367,13 +351,10 @@ static void on_hangup(void *arg, int signo)
     }
     if (server_tls_is_used(&p->run.tls)) {
         log_info("received signal; reloading TLS files", LOG_STR("signal", "hangup"));
-    } else if (p->config_file == NULL) {
+    } else {
         log_info("received signal; there are no TLS files to reload", LOG_STR("signal", "hangup"));
     }
     server_reload(p->run.server);
-    if (p->config_file != NULL) {
-        reload_quota(p);
-    }
 }
 
 static void log_console_url(const struct config *c)

@@ -82,14 +82,11 @@ struct server {
     size_t known_count;
     struct metric_series *alarms[SERVER_KNOWN_MAX];
     size_t alarm_count;
-    struct core_quota_set quota;   /* the request that applies a reloaded quota flag */
     uint64_t denied_auth_revision; /* at the last OS_CLIENT_DENIED */
     int failure_err;               /* this and the next: see server_failure */
     struct buf failure;
     bool must_restart;
     bool is_removed;
-    bool is_setting_quota;
-    int64_t reloaded_quota_bytes; /* the flag at the last reload */
     /* slow requests in the current second */
     struct {
         uint64_t since_ms;

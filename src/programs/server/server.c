@@ -305,30 +305,6 @@ void server_reload(struct server *s)
     }
 }
 
-static void on_quota(struct core_request *r)
-{
-    struct server *s = container_of(core_quota_set_of(r), struct server, quota);
-    s->is_setting_quota = false;
-    if (node_stage(s->member) < NODE_DRAINING) {
-        server_quota_reload(s, s->reloaded_quota_bytes); /* it may have changed meanwhile */
-    }
-}
-
-void server_quota_reload(struct server *s, int64_t quota_bytes)
-{
-    struct driver *d = s->parts->driver;
-    s->reloaded_quota_bytes = quota_bytes;
-    if (s->is_setting_quota || quota_bytes == driver_quota_flag(d)) {
-        return;
-    }
-    driver_quota_flag_set(d, quota_bytes);
-    core_request_init(&s->quota.req, CORE_SET_QUOTA);
-    s->quota.bytes = quota_bytes;
-    s->quota.req.on_reply = on_quota;
-    s->is_setting_quota = true;
-    driver_submit(d, &s->quota.req);
-}
-
 int64_t server_quota_bytes(const struct server *s)
 {
     struct core_status st;

@@ -34,9 +34,6 @@ int server_failure(const struct server *s, struct buf *error);
 bool server_is_removed(const struct server *s);
 /* Handles SIGHUP: reloads the TLS files and reopens the audit log. */
 void server_reload(struct server *s);
-/* Applies a reloaded quota flag. Does nothing if it is unchanged. If an earlier change is still in
- * flight, the newest value is applied after it. */
-void server_quota_reload(struct server *s, int64_t quota_bytes);
 /* Returns the effective quota in bytes, or a negative value if there is none. */
 int64_t server_quota_bytes(const struct server *s);
 /* Returns the member's ID. */

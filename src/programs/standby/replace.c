@@ -10,6 +10,7 @@
 
 #include "backup/repository/timeline.h"
 #include "base/error_text.h"
+#include "base/limits.h"
 #include "base/log.h"
 #include "core/conditions.h"
 #include "core/db_access.h"
@@ -49,7 +50,6 @@ void standby_replace_prepare(struct standby *s, int64_t old_rev)
                   .source = s->state.source,
                   .highest_rev = s->state.highest_rev,
                   .snapshot_s = s->state.snapshot_s},
-        .quota_flag_bytes = dc->quota_bytes,
         .old_rev = old_rev};
     cluster_format(dc, &r->cluster);
     r->to.conf.initial_cluster = buf_cstr(&r->cluster);
@@ -302,6 +302,14 @@ bool standby_replace_is_promoting(const struct standby *s)
            (s->replace.stage != REPLACE_IDLE && s->replace.kind != REPLACE_RESEED);
 }
 
+/* A standby enforces no quota, but the promoted member does, and must accept new keys. */
+static bool fits_quota(const struct standby *s)
+{
+    int64_t quota = driver_quota_bytes(s->driver);
+    return quota < 0 || core_used_bytes(driver_core(s->driver)) <
+                            (uint64_t)(quota - quota / LIMIT_QUOTA_RESERVE_DIVISOR);
+}
+
 void standby_replace_start(struct standby *s, enum replace_kind kind)
 {
     struct replace *r = &s->replace;
@@ -309,6 +317,12 @@ void standby_replace_start(struct standby *s, enum replace_kind kind)
         r->kind == REPLACE_RESEED && r->stage >= REPLACE_BUILDING && !r->has_failed;
     if (kind == REPLACE_RESEED && s->client == NULL) {
         standby_reason(r->failure, "it was started without --standby-of");
+    } else if (r->stage == REPLACE_IDLE && kind != REPLACE_RESEED && !fits_quota(s)) {
+        r->wants_force = false;
+        standby_reason(r->promotion_failure,
+                       "its quota leaves no space for writes. Restart the standby with "
+                       "--quota-backend-bytes=%" PRIu64 " or more, and try again",
+                       2 * core_used_bytes(driver_core(s->driver)));
     } else if (r->stage == REPLACE_IDLE) {
         log_info(kind == REPLACE_RESEED ? "reseeding the standby" : "promoting the standby",
                  LOG_BOOL("force", kind == REPLACE_FORCED));

@@ -8,7 +8,6 @@
 #include "base/log.h"
 #include "base/strv.h"
 #include "bolt/whole_file.h"
-#include "driver/quota_file.h"
 #include "mvcc/mvcc.h"
 #include "schema/compat_pin.h"
 #include "schema/schema.h"
@@ -194,17 +193,6 @@ static int file_carry(const struct standby_switch *w, const char *staged, enum d
     return err;
 }
 
-/* A standby has no quota, but the promoted member has one, and must accept writes. */
-static int quota_raise(const struct standby_switch *w, const char *staged)
-{
-    int64_t quota = quota_file_load(w->staging.disk, staged, w->quota_flag_bytes);
-    const struct quota_file raised = {.quota_bytes = (int64_t)bolt_tx_size_bytes(w->tx) / 2 * 3,
-                                      .flag_bytes = w->quota_flag_bytes};
-    bool is_enough = quota < 0 || (quota == 0 ? (int64_t)LIMIT_QUOTA_BYTES_DEFAULT : quota) >=
-                                      raised.quota_bytes;
-    return is_enough ? 0 : quota_file_write(w->staging.disk, staged, &raised);
-}
-
 /* The origin and the list of timelines make the new backup timeline a child of the old one. */
 static int files_write(const struct standby_switch *w, struct buf *error)
 {
@@ -221,7 +209,6 @@ static int files_write(const struct standby_switch *w, struct buf *error)
     err = err != 0 || w->backlog == NULL ? err : disk->ops->rename(disk, w->backlog, backlog);
     err = err != 0 ? err : env_sync_parent(disk, backlog);
     err = err != 0 ? err : file_carry(w, staged, DATA_DIR_QUOTA);
-    err = err != 0 || w->tx == NULL ? err : quota_raise(w, staged);
     err = err != 0 ? err : file_carry(w, staged, DATA_DIR_BACKUP_TIMELINES);
     err = err != 0 || origin.parent.number == 0 ? err : backup_origin_save(disk, staged, &origin);
     err = disk_failed(disk, err, "write to", staged, error);

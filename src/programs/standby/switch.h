@@ -38,7 +38,6 @@ struct standby_switch {
     int64_t old_rev;               /* of the old member; 0: there is none */
     int64_t min_rev;               /* conf.file must have reached this revision */
     const char *backlog;           /* a synced file that becomes DATA_DIR_BACKLOG; or NULL */
-    int64_t quota_flag_bytes;      /* --quota-backend-bytes */
     struct backup_timeline parent; /* of the old member's backup; number 0: none */
     _Atomic uint64_t copied_bytes; /* output: progress */
     _Atomic bool is_canceled;      /* ends a copy with ERR_CLOSED */

@@ -112,6 +112,26 @@ static void unavailable_members_are_reported(void **s)
     expect("note voters -\n", 0);
 }
 
+static void usage_forecast_and_unequal_quotas_are_shown(void **s)
+{
+    (void)s;
+    struct buf out = BUF_INIT;
+    make_healthy();
+    members[0].used_bytes = members[1].used_bytes = 750000000;
+    members[1].quota_bytes = 1.5e9;
+    members[1].full_in_s = 3 * DAY_S;
+    doctor_evaluate(&state, &found);
+    doctor_print(&state, &found, &out);
+    doctor_print_json(&state, &found, &out);
+    const char *text = buf_cstr(&out);
+    assert_non_null(strstr(text, "Restart it with --quota-backend-bytes=2000000000."));
+    assert_non_null(strstr(text, "m2: 750 MB of 1.5 GB used (50 %)"));
+    assert_non_null(strstr(text, "full in 3 days\n"));
+    assert_non_null(strstr(text, "\"full_in_s\":259200,\"member\":\"m2\"}"));
+    expect("warning quota_mismatch m2\n", 1);
+    buf_deinit(&out);
+}
+
 static void quota_and_alarms_are_reported(void **s)
 {
     (void)s;
@@ -367,7 +387,7 @@ static void a_wrong_ca_is_no_lost_quorum(void **s)
 static void advice_without_a_quorum_needs_none(void **s)
 {
     (void)s;
-    static const char *const commands[] = {"`cairnctl member", "`cairnctl alarm", "`cairnctl quota",
+    static const char *const commands[] = {"`cairnctl member", "`cairnctl alarm",
                                            "`cairnctl compaction", "`cairnctl upgrade"};
     const struct doctor_check condition = {
         .name = "a",
@@ -483,6 +503,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(healthy_cluster_has_no_findings),
         cmocka_unit_test(unavailable_members_are_reported),
+        cmocka_unit_test(usage_forecast_and_unequal_quotas_are_shown),
         cmocka_unit_test(quota_and_alarms_are_reported),
         cmocka_unit_test(migration_has_a_verdict_and_a_next_step),
         cmocka_unit_test(old_patch_release_gets_an_upgrade_advice),

@@ -32,10 +32,6 @@ struct instance {
     size_t arg_count;
     unsigned served;
     bool was_initialized;
-    void (*action)(void *arg); /* runs when the server serves; NULL: stop it */
-    struct env_timer timer;
-    unsigned polls;
-    int64_t quota_bytes; /* at the last poll */
 };
 
 static char fatal[TEXT_BYTES]; /* the error of the last fatal line */
@@ -87,7 +83,7 @@ static void on_serving(void *run)
     struct instance *l = container_of(run, struct instance, run);
     l->served++;
     l->was_initialized = l->run.is_initialized;
-    l->env->exec->ops->defer(l->env->exec, l->action != NULL ? l->action : stop_soon, l);
+    l->env->exec->ops->defer(l->env->exec, stop_soon, l);
 }
 
 /* Runs the server until it stops. `more` holds flags to append, or is NULL. */
@@ -180,46 +176,11 @@ static void server_stops_and_restarts_in_one_process(void **state)
     instance_free(&l);
 }
 
-enum { FIRST_QUOTA = 100 << 20, LAST_QUOTA = 200 << 20, POLL_MS = 10, POLLS_MAX = 1500 };
-
-static void quota_poll(struct env_timer *t)
-{
-    struct instance *l = container_of(t, struct instance, timer);
-    l->quota_bytes = server_quota_bytes(l->run.server);
-    if (l->quota_bytes == LAST_QUOTA || ++l->polls == POLLS_MAX) {
-        server_run_stop(&l->run);
-    } else {
-        l->env->exec->ops->timer_start(l->env->exec, t, POLL_MS);
-    }
-}
-
-static void quota_reload_twice(void *arg)
-{
-    struct instance *l = arg;
-    server_quota_reload(l->run.server, FIRST_QUOTA);
-    server_quota_reload(l->run.server, LAST_QUOTA);
-    l->timer.fire = quota_poll;
-    quota_poll(&l->timer);
-}
-
-static void quota_reload_during_another_is_applied(void **state)
-{
-    (void)state;
-    struct instance l;
-    instance_init(&l);
-    l.action = quota_reload_twice;
-    assert_int_equal(instance_run(&l, NULL), 0);
-    instance_reset(&l);
-    instance_free(&l);
-    assert_int_equal(l.quota_bytes, LAST_QUOTA);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(startup_fails_at_the_expected_step),
         cmocka_unit_test(server_stops_and_restarts_in_one_process),
-        cmocka_unit_test(quota_reload_during_another_is_applied),
     };
     log_sink_set(on_log, NULL);
     return cmocka_run_group_tests(tests, NULL, NULL);

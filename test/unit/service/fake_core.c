@@ -298,11 +298,6 @@ uint64_t mvcc_live_bytes(const struct mvcc_store *s)
     return 5000;
 }
 
-bool core_is_out_of_space(const struct core *c)
-{
-    return core_is_nearly_full(c);
-}
-
 bool core_is_nearly_full(const struct core *c)
 {
     (void)c;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of the cluster-related methods of etcdserverpb.Maintenance (Status, MoveLeader, Downgrade,
- * Alarm), the admission checks of every call, cairnpb.Upgrade and cairnpb.Space.
+ * Alarm), the admission checks of every call, and cairnpb.Upgrade.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -340,25 +340,6 @@ static void upgrade_raises_one_version_at_a_time(void **state)
     expect_fields("1:3.6 2:3.7 3:3.5");
 }
 
-static void space_reports_and_sets_the_quota(void **state)
-{
-    (void)state;
-    struct buf msg = BUF_INIT;
-    fake.status.quota = 1000;
-    fake.status.db_used = 800;
-    fake.status.db_size = 900;
-    rpc_empty("/cairnpb.Space/Status");
-    expect_fields("1:1000 2:800 3:900");
-    wire_append_u64(&msg, 1, 2000);
-    rpc("/cairnpb.Space/SetQuota", &msg);
-    struct core_request *r = fake_peek(CORE_SET_QUOTA);
-    assert_int_equal(core_quota_set_of(r)->bytes, 2000);
-    fake.status.quota = 2000;
-    core_respond(r, 0);
-    expect_fields("1:2000 2:800 3:900 5:1"); /* not persisted */
-    buf_deinit(&msg);
-}
-
 #define TEST(f) cmocka_unit_test_setup_teardown(f, service_fixture_setup, service_fixture_teardown)
 
 int main(void)
@@ -375,7 +356,6 @@ int main(void)
         TEST(unknown_cluster_version_rejects_calls),
         TEST(request_metadata_is_checked),
         TEST(upgrade_raises_one_version_at_a_time),
-        TEST(space_reports_and_sets_the_quota),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
