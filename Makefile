@@ -63,7 +63,7 @@ help-all:
 run:
 	@[ -e $(BUILD)/bin/cairn ] || echo "Building the programs; the first build takes about a minute on two cores." >&2
 	@$(MAKE) --no-print-directory programs
-	@echo "Starting a member on http://127.0.0.1:2379 (web console at /console); Ctrl-C stops it." >&2
+	@echo "Starting a member on http://127.0.0.1:2379; Ctrl-C stops it." >&2
 	@exec $(BUILD)/bin/cairn $(ARGS)
 
 ## test           run the unit tests, 50 simulator seeds and the basic end-to-end tests (a few minutes)

@@ -1,11 +1,8 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The console's API client: the JSON gateway, called with the permissions of the logged-in user, and /metrics.
-// The auth token exists only in a variable of this module. It is lost when the page closes. URLs are relative, because
-// `cairnctl console` serves everything below a secret path.
+// The console's API client. `cairnctl console` relays the calls with its own credentials; see src/programs/ctl/console.c.
+// URLs are relative, because it serves everything below a secret path.
 
-let token = '';
-let userName = '';
 const REQUEST_TIMEOUT_MS = 5000;
 const REPORT_TIMEOUT_MS = 60000;
 
@@ -24,14 +21,6 @@ export class ApiError extends Error {
   }
 }
 
-export const user = () => userName;
-
-function headers() {
-  const h = { 'Content-Type': 'application/json' };
-  if (token) h.Authorization = token;
-  return h;
-}
-
 async function errorOf(response) {
   const text = await response.text();
   try {
@@ -44,11 +33,10 @@ async function errorOf(response) {
 
 // Calls a gateway method.
 export async function call(path, body = {}) {
-  const sentToken = token;
   let response;
   try {
     response = await fetch(`v3/${path}`, {
-      method: 'POST', headers: headers(), body: JSON.stringify(body), credentials: 'same-origin',
+      method: 'POST', body: JSON.stringify(body),
       signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
     });
   } catch (e) {
@@ -56,7 +44,6 @@ export async function call(path, body = {}) {
   }
   if (response.ok) return response.json();
   const error = await errorOf(response);
-  if (error.wantsLogin && token !== sentToken) return call(path, body); // the user has logged in meanwhile
   const local = error.message.includes('serves only serializable reads') && serializable(path, body);
   if (!local) throw error;
   return call(path, local);
@@ -70,33 +57,22 @@ function serializable(path, body) {
   return path === 'kv/txn' ? { ...body, success: changed.map((r) => ({ request_range: r })) } : changed[0];
 }
 
-export async function logIn(name, password) {
-  const response = await call('auth/authenticate', { name, password });
-  token = response.token;
-  userName = name;
-}
-
-export function logOut() {
-  token = userName = '';
-}
-
 export async function about() {
   const response = await fetch('console/about', { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
   return response.ok ? response.json() : { writes: false };
 }
 
-// Fetches the member's counters of the last hour, oldest first: [{at, writes, reads, fsyncs, fsyncSeconds}].
-export async function history() {
-  const response = await fetch('console/history', { signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
-  const now = Date.now();
-  return (await response.json()).samples.map(([ageMs, writes, reads, fsyncs, fsyncUs]) => (
+// Parses a member's counters of the last hour, oldest first: [{at, writes, reads, fsyncs, fsyncSeconds}]. etcd has none.
+export function historyOf(text, now) {
+  if (!text?.startsWith('{"samples":')) return [];
+  return JSON.parse(text).samples.map(([ageMs, writes, reads, fsyncs, fsyncUs]) => (
     { at: now - ageMs, writes, reads, fsyncs, fsyncSeconds: fsyncUs / 1e6 }));
 }
 
 // Opens a watch and passes each response to onMessage. Resolves when the stream ends, and throws if it fails.
 export async function watch(create, onMessage, signal) {
   const response = await fetch('v3/watch', {
-    method: 'POST', headers: headers(), body: JSON.stringify({ create_request: create }), signal,
+    method: 'POST', body: JSON.stringify({ create_request: create }), signal,
   });
   if (!response.ok) throw await errorOf(response);
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -126,9 +102,6 @@ async function textOf(url, ms, options = {}) {
   return response.text();
 }
 
-export const metrics = () => textOf('metrics', REQUEST_TIMEOUT_MS);
-
-// Only `cairnctl console` serves these two. See src/programs/ctl/console.c.
 export const report = async () => JSON.parse(await textOf('console/report', REPORT_TIMEOUT_MS));
 export const decode = (bytes, before, showsSecrets) => textOf(`console/decode${showsSecrets ? '?secrets' : ''}`, REQUEST_TIMEOUT_MS,
   { method: 'POST', body: new Blob([before || '', bytes]), headers: before ? { 'Before-Bytes': before.length } : {} });

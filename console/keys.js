@@ -139,7 +139,7 @@ export class Keys {
       countDirectories(page.rows.filter((r) => r.dir)).catch(() => {}); // the key counts are optional
     } catch (e) {
       this.total.textContent = e.isDenied ? 'Permission denied. Enter a prefix that your roles can read.'
-        : e.wantsLogin ? 'Log in to see keys.' : e.message;
+        : e.wantsLogin ? 'Run cairnctl console with --user to see keys.' : e.message;
       if (!e.isDenied) this.context.onError(e);
     }
     this.more.disabled = false;
@@ -228,7 +228,7 @@ export class Keys {
     const isNow = this.versions.firstChild.kv === kv;
     const previous = async () => bytesOf((await call('kv/range', { key: kv.key, revision: String(BigInt(kv.mod_revision) - 1n) })).kvs[0].value);
     this.value.replaceChildren(valueBox(bytesOf(kv.value), isNow ? '' : `, as of revision ${kv.mod_revision}`,
-      this.context.cairnctl, kv.version !== '1' && previous));
+      kv.version !== '1' && previous));
     for (const li of this.versions.children) li.firstChild.setAttribute('aria-pressed', String(li.kv === kv));
   }
 

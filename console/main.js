@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The console's entry point: routing, login, theme and error display.
-import { about, logIn, logOut, user } from './api.js';
+// The console's entry point: routing, theme and error display.
+import { about } from './api.js';
 import { el } from './dom.js';
 import { Keys } from './keys.js';
 import { Overview } from './overview.js';
@@ -27,60 +27,12 @@ at('theme').addEventListener('click', () => {
   setTheme(document.documentElement.dataset.theme === 'dark' ? 'light' : 'dark');
 });
 
-// ---- login ----
-
-const dialog = at('login');
-let wasPrompted = false;
-
-function showUser() {
-  at('user').hidden = false;
-  at('user').textContent = user() ? `Log out ${user()}` : 'Log in';
-}
-
-function promptLogin() {
-  dialog.querySelector('.error').textContent = '';
-  if (!dialog.open) dialog.showModal();
-}
-
-at('user').addEventListener('click', () => {
-  if (!user()) {
-    promptLogin();
-    return;
-  }
-  logOut();
-  showUser();
-  route();
-});
-dialog.querySelector('[value=cancel]').addEventListener('click', () => dialog.close());
-dialog.querySelector('form').addEventListener('submit', async (event) => {
-  event.preventDefault();
-  const form = event.target;
-  try {
-    await logIn(form.elements.name.value, form.elements.password.value);
-    dialog.close();
-    showUser();
-    route();
-  } catch (e) {
-    dialog.querySelector('.error').textContent = e.code !== 0 ? e.message :
-      `${e.message}. A login needs a quorum. Run cairnctl doctor with a client certificate, which works without one.`;
-  } finally {
-    form.elements.password.value = '';
-  }
-});
-
 // ---- errors ----
 
 function onError(e) {
   if (e.code === 0) {
     at('live').textContent = 'No response';
     at('live').className = 'live bad';
-    return;
-  }
-  if (e.wantsLogin && !cairnctl) {
-    if (user() || !wasPrompted) promptLogin();
-    logOut();
-    showUser();
-    wasPrompted = true;
     return;
   }
   const toast = el('p', { class: 'toast', role: 'alert' }, e.message);
@@ -132,9 +84,9 @@ document.addEventListener('keydown', (event) => {
   event.preventDefault();
 });
 
-const { writes, version, cairnctl } = await about().catch(() => ({ writes: false }));
+const { writes, version } = await about().catch(() => ({ writes: false }));
 at('version').textContent = version || '';
-const context = { writes, version, cairnctl, onError, onResponse };
+const context = { writes, version, onError, onResponse };
 pages = {
   overview: new Overview(at('overview'), context),
   keys: new Keys(at('keys'), context),

@@ -1,24 +1,21 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The overview page. Under `cairnctl console`, it shows all members and the findings of `doctor`. On a member's own page,
-// it shows that member's conditions, and the others as that member sees them. It judges nothing itself.
-import { call, familiesOf, history, idText, metrics, report } from './api.js';
+// The overview page. It shows all members and the findings of `doctor`. It judges nothing itself.
+import { call, familiesOf, historyOf, idText, report } from './api.js';
 import { Chart } from './charts.js';
 import { Costs } from './costs.js';
 import { clock, count, dateTime, el, pathNodes, rate, size, span, withCode } from './dom.js';
 import { max, meanOf, quantileOf, sum } from './metrics.js';
 
-const POLL_INTERVAL_MS = 2000;
 const CHART_SPAN_MS = 3600000;
 const REPORT_INTERVAL_MS = 5000;
 const REPORT_DUE_MS = 3000;
 const FSYNC = 'etcd_disk_wal_fsync_duration_seconds';
-const SCOPE = 'This page shows the conditions of one member. To check the whole cluster, run `cairnctl console`.';
 const STYLES = { critical: 'bad', warning: 'warn', note: 'note' };
 
 // ---- chart data ----
 
-// Returns the counters of one scrape in the form that history() in api.js returns.
+// Returns the counters of one scrape in the form that historyOf() in api.js returns.
 function countersOf({ at, families }) {
   return {
     at,
@@ -49,25 +46,16 @@ function headlineOf(findings, isCluster) {
   const has = (value) => findings.some((f) => f.severity === value || f.identifier === value);
   if (has('critical')) return ['bad', has('quorum_lost') ? 'Quorum lost' : 'Unhealthy'];
   if (has('warning')) return ['warn', 'Needs attention'];
-  return has('metrics_unavailable') ? ['new', 'Partly checked'] : ['good', isCluster ? 'Healthy' : 'This member is healthy'];
+  return has('metrics_unavailable') ? ['new', 'Partly checked'] : ['good', 'Healthy'];
 }
 
-// Both return {at, families, own, list, statuses, findings}. Findings have the form of `cairnctl doctor -w json`.
+// Returns {at, history, families, own, list, statuses, findings}. Findings have the form of `cairnctl doctor -w json`.
 async function queryCluster() {
   const r = await report();
   return { ...r, families: familiesOf(r.metrics), own: r.statuses.find((s) => s.header.member_id === r.own), findings: r.doctor.findings };
 }
 
-async function queryMember() {
-  const at = Date.now();
-  const [families, own, list] = await Promise.all([metrics().then(familiesOf), call('maintenance/status'), call('cluster/member/list')]);
-  const order = (f) => Object.keys(STYLES).indexOf(f.severity);
-  const findings = (families.get('cairn_condition') || []).filter((r) => r.value > 0)
-    .map(({ labels: l }) => ({ identifier: l.condition, severity: l.severity, what: l.summary, mend: l.action }));
-  return { at, families, own, list, statuses: [own], findings: findings.sort((a, b) => order(a) - order(b)) };
-}
-
-// Links to a finding's entry in docs/troubleshooting/doctor.md, which the member serves as text. A text fragment scrolls
+// Links to a finding's entry in docs/troubleshooting/doctor.md, which cairnctl serves as text. A text fragment scrolls
 // to the heading; its syntax reserves "-".
 function entryLink(name) {
   const heading = encodeURIComponent(`### ${name}`).replaceAll('-', '%2D');
@@ -87,17 +75,12 @@ function roleOf(m, leader, status) {
 export class Overview {
   constructor(root, context) {
     this.root = root;
-    this.context = context; // {writes, version, cairnctl, onError, onResponse}
+    this.context = context; // {writes, version, onError, onResponse}
     this.samples = [];
     this.leaders = [];
     this.shown = new Map();
     this.build();
-    this.loadHistory().then(() => this.refresh());
-  }
-
-  async loadHistory() {
-    const counters = this.context.cairnctl ? [] : await history().catch(() => []); // without it, the charts start empty
-    this.samples = counters.slice(1).map((now, i) => sampleOf(counters[i], now));
+    this.refresh();
   }
 
   build() {
@@ -114,7 +97,7 @@ export class Overview {
     this.facts = el('article', { class: 'card' });
     this.history = el('article', { class: 'card' });
     this.backup = el('article', { class: 'card backup' });
-    this.root.append(this.head, this.notices, this.context.cairnctl ? '' : el('p', { class: 'muted scope' }, withCode(SCOPE)),
+    this.root.append(this.head, this.notices,
       el('div', { class: 'grid four' }, this.charts.map(([c]) => c.node), this.space),
       this.members, el('div', { class: 'grid three' }, this.backup, this.facts, this.history), this.costs.node);
   }
@@ -132,7 +115,7 @@ export class Overview {
     // A report waits for members that hang. A healthy verdict must not stay on the page meanwhile.
     const overdue = setTimeout(() => this.isHealthy && this.drawHeadline('new', 'Checking', 'Some members are slow to respond.'), REPORT_DUE_MS);
     try {
-      const state = await (this.context.cairnctl ? queryCluster() : queryMember()).finally(() => clearTimeout(overdue));
+      const state = await queryCluster().finally(() => clearTimeout(overdue));
       const { findings, own, families } = state;
       this.render(this.notices, findings, () => findings.filter((f) => !f.caused_by).map((f) => this.notice(f, findings)));
       if (!own) throw Object.assign(new Error(), { code: 0 });
@@ -149,7 +132,7 @@ export class Overview {
       this.drawError(e);
       this.drawCharts();
     }
-    setTimeout(() => this.refresh(), Math.max(200, (this.context.cairnctl ? REPORT_INTERVAL_MS : POLL_INTERVAL_MS) - (Date.now() - start)));
+    setTimeout(() => this.refresh(), Math.max(200, REPORT_INTERVAL_MS - (Date.now() - start)));
   }
 
   drawCharts() {
@@ -169,6 +152,9 @@ export class Overview {
       this.rtt = (id) => meanOf(this.first.families, now.families, 'etcd_network_peer_round_trip_time_seconds',
         (l) => l.To === id);
       this.p99 = quantileOf(this.first.families, now.families, FSYNC, 0.99);
+    } else { // the charts start with this member's last hour
+      const counters = historyOf(now.history, now.at);
+      this.samples = counters.slice(1).map((c, i) => sampleOf(counters[i], c));
     }
     this.before = now;
     const last = this.leaders[0];
@@ -207,7 +193,7 @@ export class Overview {
   drawState(rows, leader, findings) {
     const voters = rows.filter((r) => !r.isLearner).length;
     const spare = rows.filter((r) => !r.isLearner && ['up', 'seen'].includes(r.state)).length - (Math.floor(voters / 2) + 1);
-    const [style, title] = headlineOf(findings, this.context.cairnctl);
+    const [style, title] = headlineOf(findings);
     // A member with a critical finding may respond and still be unable to acknowledge writes.
     const tolerance = spare === 0 ? 'If another member fails, writes stop.'
       : spare > 0 && style !== 'bad' ? `The cluster tolerates ${spare} ${spare === 1 ? 'failure' : 'failures'}.` : '';
@@ -293,7 +279,7 @@ export class Overview {
     const lagS = max(families, 'cairn_standby_lag_seconds') ?? null;
     const lag = lagS === null ? 'unknown' : `${count(max(families, 'cairn_standby_lag_revisions'))} revisions, at most ${span(lagS)}`;
     const facts = [
-      [this.context.cairnctl ? 'cairnctl version' : 'Cairn version', this.context.version || '–'],
+      ['cairnctl version', this.context.version || '–'],
       ['Revision', count(Number(own.header.revision))],
       ...(families.has('cairn_standby_following') ? [['Standby lag', lag]] : []),
       ['Keys', count(sum(families, 'etcd_debugging_mvcc_keys_total') || 0)],
@@ -337,8 +323,8 @@ export class Overview {
   }
 
   drawError(e) {
-    const [title, text] = e.wantsLogin ? ['Login required', 'Authentication is enabled on this cluster.']
-      : e.code === 0 ? [this.context.cairnctl ? 'No response' : 'This member is not responding', 'The data below is out of date. The console keeps retrying.']
+    const [title, text] = e.wantsLogin ? ['Login required', 'Authentication is enabled. Run cairnctl console with --user.']
+      : e.code === 0 ? ['No response', 'The data below is out of date. The console keeps retrying.']
         : ['This member rejected the request', e.message];
     this.root.classList.add('stale');
     this.drawHeadline(e.wantsLogin ? 'new' : 'bad', title, text);

@@ -65,12 +65,12 @@ function viewsOf(bytes) {
 const headOf = (bytes) => String.fromCharCode(...bytes.subarray(0, 40));
 export const isSecret = (bytes) => /^k8s\0.{4}v1..Secret|^{"kind":"Secret"/s.test(headOf(bytes));
 
-// `decodes` says that cairnctl serves the page. `previous` is a function that returns the value before this one, if there is one.
-export function valueBox(bytes, note, decodes, previous) {
+// `previous` is a function that returns the value before this one, if there is one.
+export function valueBox(bytes, note, previous) {
   const views = {
-    ...(decodes && /^k8s[\0:]|^{"(apiVersion|kind)"/.test(headOf(bytes)) && { YAML: () => decode(bytes) }),
-    ...(decodes && isSecret(bytes) ? { 'Reveal data': () => decode(bytes, null, true) } : viewsOf(bytes)),
-    ...(decodes && previous && { Changes: async () => decode(bytes, await previous()) }),
+    ...(/^k8s[\0:]|^{"(apiVersion|kind)"/.test(headOf(bytes)) && { YAML: () => decode(bytes) }),
+    ...(isSecret(bytes) ? { 'Reveal data': () => decode(bytes, null, true) } : viewsOf(bytes)),
+    ...(previous && { Changes: async () => decode(bytes, await previous()) }),
   };
   const box = el('pre', { class: 'value', tabindex: 0, 'aria-label': 'Value' });
   const show = async (name) => {

@@ -113,8 +113,8 @@ export class Watch {
       if (!e.target.open || more.firstChild) return;
       more.append(el('p', { class: 'muted' }, `Revision ${count(Number(kv.mod_revision))}${
         kv.lease ? `, lease ${idText(kv.lease)}` : ''}`), valueBox(value, isDelete ? ', before deletion' : '',
-        this.context.cairnctl, old && !isDelete && (() => bytesOf(old.value))));
-      if (old && !isDelete) more.append(valueBox(bytesOf(old.value), ', previous value', this.context.cairnctl));
+        old && !isDelete && (() => bytesOf(old.value))));
+      if (old && !isDelete) more.append(valueBox(bytesOf(old.value), ', previous value'));
     };
     return el('li', {}, el('details', { ontoggle: open }, el('summary', {},
       el('time', {}, clock(at)), el('span', { class: `kind ${kind}` }, kind),

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests the web console at /console: access control, and its behavior in a real Chromium.
+"""Tests `cairnctl console`: access control, and its behavior in a real Chromium.
 
 To regenerate docs/console*.png: pytest test/e2e/console_test.py -o python_functions=screenshots
 """
@@ -37,10 +37,11 @@ def put(s, key, value):
     return post(s, 'kv/put', {'key': b64[0], 'value': b64[1]})
 
 
-def open_console(t, s, fragment=''):
+def open_console(t, s, fragment='', flags=()):
+    local = LocalConsole(t, ['--endpoints', s.url, *flags])
     b = Browser(t)
     b.dark(False)
-    b.open(f'{s.url}/console{fragment}')
+    b.open(f'{local.url}/console{fragment}')
     b.wait('document.documentElement.dataset.theme')
     return b
 
@@ -72,8 +73,8 @@ def test_access_to_cairnctl_console(t):
 
 
 def test_headers(t):
-    s = t.server().start()
-    a = fetch(s)
+    s = LocalConsole(t, ['--endpoints', t.server().start().url])
+    a = fetch(s, f'{s.path}/console')
     policy = a.header('Content-Security-Policy')
     assert a.status == 200 and a.header('Content-Type') == 'text/html; charset=utf-8', a
     for part in ("default-src 'none'", "script-src 'self'", "frame-ancestors 'none'", "base-uri 'none'",
@@ -81,40 +82,17 @@ def test_headers(t):
         assert part in policy.split('; '), policy
     assert 'unsafe' not in policy and '*' not in policy, policy
     assert a.header('Set-Cookie') is None and a.header('Access-Control-Allow-Origin') is None, a
-    assert fetch(s, '/console/main.js').header('Content-Type').startswith('text/javascript')
-    assert fetch(s, '/console/nothing').status == 404 and fetch(s, '/consoles').status == 404
-    assert request(s.client_port, 'POST', '/console').status == 405
+    assert fetch(s, f'{s.path}/console/main.js').header('Content-Type').startswith('text/javascript')
+    assert fetch(s, f'{s.path}/console/nothing').status == 404 and fetch(s, f'{s.path}/consoles').status == 404
 
 
-def test_foreign_host_and_origin_are_rejected(t):
-    """Rejects unknown host names (DNS rebinding) and cross-origin requests."""
-    s = t.server().start()
-    for host, status in ((f'localhost:{s.client_port}', 200), (f'[::1]:{s.client_port}', 200),
-                         ('evil.example', 421), (f'127.0.0.1.evil.example:{s.client_port}', 421), ('', 421)):
-        a = fetch(s, Host=host)
-        assert a.status == status, (host, a)
-    assert fetch(s, '/console/history', Host='evil.example').status == 421
-    assert fetch(s, Origin=s.url).status == 200
-    assert fetch(s, Origin='http://evil.example').status == 403
-    s = t.server(name='named', args=['--host-whitelist', 'store.example,127.0.0.1']).start()
-    assert fetch(s, Host='store.example').status == 200 and fetch(s, Host='other.example').status == 421
-
-
-def test_flags_that_enable_the_console(t):
-    for name, binary, args, status in (
-            ('etcd', 'etcd', [], 404), ('asked', 'etcd', ['--console=read'], 200), ('off', 'cairn', ['--console=off'], 404),
-            ('gateway', 'cairn', ['--enable-grpc-gateway=false'], 404)):
-        s = t.server(name=name, binary=t.bin(binary), args=args).start()
-        assert fetch(s).status == fetch(s, '/console/history').status == status, name
-        if status == 200:
-            until('the console URL is logged', lambda s=s: f'"url":"{s.url}/console"' in s.log())
-    for name, args, status in (('open', [], 404), ('read', ['--console', 'read'], 200)):
-        s = t.server(name=name)
-        s.args = ['--listen-client-urls', f'http://0.0.0.0:{s.client_port}', *args]
-        assert fetch(s.start()).status == status, name
-    assert fetch(s, '/console/about').json['writes'] is False
-    s = t.server(name='write', args=['--console', 'write']).start()
-    assert fetch(s, '/console/about').json['writes'] is True
+def test_member_serves_its_history_but_no_page(t):
+    s = t.server(binary=t.bin('etcd'), args=['--enable-grpc-gateway=false']).start()
+    s.ctl('put', 'a', '1')
+    assert fetch(s).status == fetch(s, '/console/main.js').status == 404
+    local = LocalConsole(t, ['--endpoints', s.url])
+    samples = json.loads(until('a report has the history', lambda: fetch(local, f'{local.path}/console/report').json['history']))['samples']
+    assert (samples[0][1], samples[-1][1]) == (0, 1), samples
 
 
 # ---- content ----
@@ -122,12 +100,8 @@ def test_flags_that_enable_the_console(t):
 def test_conditions(t):
     c = Cluster(t)
     c.members[1].args = ['--memory-limit', '100000']
-    b = open_console(t, LocalConsole(t, c.start().flags(c.members[:1])))
+    b = open_console(t, c.start().members[0])
     b.wait_text('m2: this member is above its memory limit')
-    b.open(f'{c.members[1].url}/console/')
-    b.wait_text('Needs attention')
-    b.wait_text('this member is above its memory limit')
-    b.wait_text('cairnctl console', '.scope')
 
 
 @pytest.mark.parametrize('version', [None, pytest.param('3.5', marks=pytest.mark.nightly), pytest.param('3.7', marks=pytest.mark.nightly)])
@@ -135,7 +109,7 @@ def test_kubernetes_values(t, version):
     s = t.server(binary=version and t.reference(version)['etcd']).start()
     for password in ('b25l', 'dHdv'):
         put(s, 's', json.dumps({'kind': 'Secret', 'metadata': {}, 'data': {'p': password}}, separators=(',', ':')))
-    b = open_console(t, LocalConsole(t, ['--endpoints', s.url, '--write']), '#keys//s')
+    b = open_console(t, s, '#keys//s', ['--write'])
     b.wait_text('  p: <hidden>', '.value')
     b.click_text('Changes')
     b.wait_text('+   p: <hidden, changed>', '.value')
@@ -156,7 +130,7 @@ def test_overview(t):
     c = Cluster(t).start()
     leader = c.leader()
     s = next(m for m in c.members if m is not leader)
-    b = open_console(t, LocalConsole(t, c.flags([s])))
+    b = open_console(t, s)
     b.wait_text(f'{leader.name} is the leader')
     rows = b.wait("[...document.querySelectorAll('tbody tr')].map((r) => r.innerText).join('|')")
     assert all(m.name in rows and m.url in rows for m in c.members) and rows.count('Leader') == 1, rows
@@ -168,7 +142,7 @@ def test_overview(t):
     b.wait_text(f'{leader.name}: is unreachable', '.findings')
     b.wait_text(f'cairnctl member replace {leader.name}', '.findings')
     path, heading = b.wait("""document.querySelector('.findings a[href$=member_unreachable]').getAttribute('href')""").split('#:~:text=')
-    assert f'\n{urllib.parse.unquote(heading)}\n' in s.get('/' + path)[1]
+    assert f'\n{urllib.parse.unquote(heading)}\n' in b.run(f"fetch('{path}').then((r) => r.text())")
     assert not b.run("document.querySelector('h1').classList.contains('good')")
     b.wait("document.querySelectorAll('.events li').length > 1")
     next(m for m in c.members if m not in (s, leader)).kill()
@@ -191,7 +165,7 @@ def test_history_version_and_recovery_window(t):
     b = open_console(t, s)
     label = b.wait("document.querySelector('.chart svg').getAttribute('aria-label')")
     assert float(re.search(r'at most ([\d.]+)', label)[1]) > 0, label
-    b.wait_text(fetch(s, '/console/about').json['version'], '.brand')
+    b.wait_text(b.run("fetch('console/about').then((r) => r.json()).then((r) => r.version)"), '.brand')
     oldest, newest = b.wait("/Oldest\\s+(\\S+Z)\\s+Newest\\s+(\\S+Z)/.exec(document.querySelector('.window').innerText).slice(1)")
     assert oldest <= newest and oldest in s.ctl('backup', 'ls')[0], (oldest, newest)
 
@@ -212,7 +186,7 @@ def test_prefixes_wrap_only_at_slashes(t):
 def test_overview_after_a_restart(t):
     """The round-trip time is computed from the counters of one process only."""
     b = open_console(t, t.server().start())
-    means = b.run("""import('/console/overview.js').then(({ Overview }) => {
+    means = b.run("""import(new URL('console/overview.js', location)).then(({ Overview }) => {
       const view = Object.assign(Object.create(Overview.prototype), { samples: [], leaders: [] });
       const rtt = 'etcd_network_peer_round_trip_time_seconds';
       const row = (value) => [{ labels: { To: 'a' }, value }];
@@ -249,10 +223,10 @@ def test_top_panels(t):
 
 def test_text_is_only_text(t):
     """Markup in keys and values is displayed as text in every view."""
-    s = t.server(args=['--console', 'write']).start()
+    s = t.server().start()
     put(s, 'x' + MARKUP, MARKUP)
     put(s, 'x' + MARKUP, MARKUP + MARKUP)
-    b = open_console(t, s, '#keys')
+    b = open_console(t, s, '#keys', ['--write'])
     b.click('.keys a')  # the '/' in the key creates a directory entry
     b.click('.keys a.key')
     b.wait_text(MARKUP + MARKUP, '.value')
@@ -266,7 +240,7 @@ def test_text_is_only_text(t):
     b.run("location.hash = '#watch'")
     b.click_text('Watch')
     b.wait_text('Waiting for changes', '#watch')
-    b.wait("fetch('/metrics').then((r) => r.text()).then((x) => x.includes('watcher_total 1'))")
+    until('the watch has started', lambda: 'watcher_total 1' in s.get('/metrics')[1])
     put(s, MARKUP, MARKUP)
     b.click('.stream summary')
     b.wait_text(MARKUP, '.stream .value')
@@ -304,6 +278,7 @@ def test_keys(t):
     b.press('ArrowDown')
     b.press('Enter')
     b.wait_text('/registry/pods/default/web-1', '.detail h2')
+    b.click_text('Printable')
     b.wait_text('Pod', '.value')
     b.press('1')
     b.wait("!document.querySelector('#overview').hidden")
@@ -336,41 +311,18 @@ def test_compacted_history(t):
     assert b.run("document.querySelectorAll('.versions li').length") == 3
 
 
-def test_login(t):
-    """The user's permissions apply, and the token is stored only in the page's memory."""
+def test_permissions_of_the_caller_apply(t):
     s = t.server(args=['--bcrypt-cost', '4']).start()
     put(s, 'mine/a', 'seen')
     put(s, 'other', 'hidden')
     for command in ('role add r', 'role grant-permission --prefix=true r readwrite mine/', 'user add root:rpw', 'user add alice:apw',
                     'user grant-role alice r', 'user grant-role root root', 'auth enable'):
         s.ctl(*command.split())
-    b = open_console(t, s, '#keys')
-    for password, text in (('wrong', 'authentication failed'), ('apw', 'Permission denied. Enter a prefix')):
-        b.wait("document.querySelector('dialog').open")
-        b.run("document.querySelector('[name=name]').value = 'alice'")
-        b.run("document.querySelector('[name=password]').focus()")
-        b.type(password)
-        b.press('Enter')
-        b.wait_text(text)
+    b = open_console(t, s, '#keys', ['--user=alice:apw'])
+    b.wait_text('Permission denied. Enter a prefix')
     b.run("location.hash = '#keys/mine%2F/mine%2Fa'")
     b.wait_text('seen', '.value')
     assert b.run('document.cookie + localStorage.length + sessionStorage.length') == '00'
-    b.click_text('Log out alice')
-    b.wait_text('Log in', '#user')
-
-
-def test_late_rejection_keeps_a_login(t):
-    """A request that was sent before the login is repeated with the token."""
-    b = open_console(t, t.server().start())
-    assert b.run("""import('/console/api.js').then(async ({ call, logIn }) => {
-      let reject;
-      window.fetch = async (url, { headers }) => (url.endsWith('range') && !headers.Authorization
-        ? new Promise((resolve) => { reject = () => resolve(Response.json({ code: 16 }, { status: 401 })); }) : Response.json({ token: 't' }));
-      const early = call('kv/range');
-      await logIn('a', 'b');
-      reject();
-      return (await early).token;
-    })""") == 't'
 
 
 def test_write(t):
@@ -379,9 +331,7 @@ def test_write(t):
     b = open_console(t, s, '#keys//k')
     b.wait_text('one', '.value')
     assert 'Edit' not in b.text() and 'New key' not in b.text()
-    s = t.server(name='write', args=['--console', 'write']).start()
-    put(s, 'k', 'one')
-    b.open(f'{s.url}/console#keys//k')
+    b.open(LocalConsole(t, ['--endpoints', s.url, '--write']).url + '/console#keys//k')
     b.wait_text('one', '.value')
     b.click_text('Edit')
     b.wait("document.querySelector('textarea')")
@@ -433,7 +383,7 @@ def screenshots(t):
         put(s, f'config/service-{i:02}', json.dumps({'name': f'service-{i}', 'replicas': i, 'hosts': ['a.example', 'b.example']}))
     for i in range(7):
         put(s, 'config/service-03', json.dumps({'name': 'service-3', 'replicas': i, 'hosts': ['a.example', 'b.example']}))
-    b = open_console(t, LocalConsole(t, c.flags()))
+    b = open_console(t, s)
     for op, rate in (('put', 2000), ('get', 5000)):
         t.processes.append(subprocess.Popen(
             [str(t.build / 'test' / 'bench' / 'cairn_load'), '--endpoints', s.endpoint, '--op', op, '--rate', str(rate), '--secs', '60',

@@ -97,17 +97,11 @@ def monitoring(r):
     assert set(re.findall(r'stage="(\w+)"', r.run(stages))) == {'queue', 'log', 'peers', 'apply', 'answer'}
 
 
-def audit_log_and_console(r):
+def audit_log(r):
     enable, put, find = r.blocks('how-to/audit-log.md', 3)
     r.run(enable)
     r.run(put)
     assert f'"certificate":"{"root" if r.setup == BUILT_IN else "client"}"' in run_until_success(r, find)
-    enable, built_in, own, verify = r.blocks('how-to/console.md', 4)
-    password = re.search(r'Password: (\w+)', (r.run(built_in) or '') + (r.run(own) or ''))[1]
-    verify = verify._replace(text=f'PASSWORD={password}\n{verify.text}')
-    assert r.run(verify) == '404\n'
-    r.run(enable)
-    assert r.run(verify) == '200\n'
 
 
 def proxies(r):
@@ -143,12 +137,12 @@ def quota(r):
 @both_setups
 @covers(INSTALL, ('how-to/upgrade.md', 'Upgrade Cairn'),
         *(f'how-to/{page}.md' for page in ('maintenance', 'find-expensive-clients', 'monitoring', 'hardware-and-tuning',
-                                           'audit-log', 'console', 'proxy', 'quota', 'configure-cairnctl')))
+                                           'audit-log', 'proxy', 'quota', 'configure-cairnctl')))
 def test_day_to_day(t, setup):
     """These pages share one cluster, because setting it up takes most of a test's CPU time."""
     r = Run(t, setup)
     r.start_all()
-    for pages in (configuration_file, maintenance, expensive_clients, monitoring, audit_log_and_console, proxies, quota):
+    for pages in (configuration_file, maintenance, expensive_clients, monitoring, audit_log, proxies, quota):
         pages(r)
         r.wait_healthy()
     upgrade, verify = r.blocks('how-to/upgrade.md', 2, 'Upgrade Cairn')
@@ -243,7 +237,7 @@ def test_single_member_and_discovery(t):
     run_until_success(r, health)
     assert r.run(put) == 'OK\n/demo/greeting\nhello\n'
     assert r.run(history) == 'OK\nhello\n'
-    r.at('m1', 'curl -fsS http://127.0.0.1:2379/console; kill $(cat /run/demo.pid)')
+    r.at('m1', 'kill $(cat /run/demo.pid)')
     until('the member has stopped', lambda: r.at('m1', 'ss -Hltn')[0] == '')
     # m4 is the discovery service.
     r.at('m4', 'echo ETCD_INITIAL_CLUSTER=m4=https://10.0.0.4:2380 >> /etc/default/cairn; systemctl start cairn')

@@ -136,27 +136,20 @@ def assert_needs_password(member, *cert_args):
     assert '"revision"' in curl(member, '/v3/kv/range', {'key': 'YQ=='}, *cert_args, '-H', f'Authorization: {token}')
 
 
-def test_certificates_for_browsers_and_the_json_gateway(t):
+def test_certificates_for_the_json_gateway(t):
     c, m = single(t, args=['--bcrypt-cost=4'])
     enable_auth(c.start())
-    password = re.search(r'^Password: (\w{32})$', pki(t, 'issue', 'root', '--browser')[0], re.M)[1]
-    assert set(contents(c.dir / 'clients')) == {'root.p12', 'root.p12.crt'}
-    assert (c.dir / 'clients/root.p12').stat().st_mode & 0o077 == 0
-    assert 'root.p12 already exists' in pki(t, 'issue', 'root', '--browser', ok=False)[1]
-    unpack = ['openssl', 'pkcs12', '-in', 'pki/clients/root.p12', '-nokeys', '-passin']
-    assert t.run([*unpack, f'pass:{password}'])[0].count('BEGIN CERTIFICATE') == 1, 'it must contain no CA'
-    assert t.run([*unpack, 'pass:'], ok=False)[2] != 0
-    assert_needs_password(m, '--cert-type', 'P12', '--cert', f'pki/clients/root.p12:{password}')
     pki(t, 'issue', 'root', '--no-common-name', '--out=app')
     assert_needs_password(m, '--cert', 'app/root.crt', '--key', 'app/root.key')
     assert 'permission denied' in c.ctl('--cert=app/root.crt', '--key=app/root.key', 'get', 'a', ok=False)[1]
     # The member rejects this request before its body arrives, and then resets an HTTP/2 stream with NO_ERROR, as etcd does
     # (RFC 9113 8.1). curl 7.88 reports that as a failure.
     assert 'CommonName of client' in curl(m, '/v3/kv/range', {'key': 'YQ=='}, '--cert', 'pki/admin.pem', '--http1.1')
+    pki(t, 'issue', 'app', '--no-common-name')
     for step in ('trust', 'switch'):
         c.ctl('pki', 'rotate-ca', step, '--wait=60s')
         m.install()
-    assert 'root.p12.crt is from the old CA' in step_error(c, 'retire')
+    assert 'app.crt is from the old CA' in step_error(c, 'retire')
 
 
 def test_export(t):

@@ -109,5 +109,5 @@ def test_metrics_port_serves_no_data(t):
     s = t.server(args=['--listen-metrics-urls', f'http://127.0.0.1:{metrics}', '--enable-pprof']).start()
     s.ctl('put', f'/{SECRET}', SECRET)
     assert_hidden(get(metrics, '/metrics')[1])
-    for path in ('/v3/kv/range', '/console', '/debug/vars', '/debug/pprof/cmdline'):
+    for path in ('/v3/kv/range', '/console/history', '/debug/vars', '/debug/pprof/cmdline'):
         assert get(metrics, path)[1] == '404 page not found\n', path

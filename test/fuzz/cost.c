@@ -253,7 +253,6 @@ static void start_member(void)
         .peer_urls = {{"http://0.0.0.0:2380"}, 1},
         .client_tls = &tls,
         .has_json_gateway = true,
-        .console = HTTPAPI_CONSOLE_READ,
         .events = &events,
     };
     ensure(node_open(&config, &world.member, &error) == 0);

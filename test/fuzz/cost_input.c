@@ -177,7 +177,7 @@ const char *cost_http_path(unsigned selector)
         "/health",
         "/metrics",
         "/version",
-        "/console/",
+        "/console/history",
         "/",
     };
     return paths[selector % ARRAY_LEN(paths)];

@@ -63,14 +63,6 @@ static void reject_host(struct net_http_req *req, struct slice host)
     buf_deinit(&body);
 }
 
-static bool is_host_allowed(const struct httpapi *api, struct net_http_req *req)
-{
-    const struct strv *l = api->o.host_whitelist;
-    return net_http_is_tls(req) || allows_any(api, l) ||
-           (api->o.rejects_other_sites && httpapi_is_trusted_host(api, req)) ||
-           list_has(l, host_name(net_http_header(req, "Host")));
-}
-
 /* DNS rebinding cannot affect an IP address. */
 static bool is_ip_address(struct slice host)
 {
@@ -87,7 +79,7 @@ static bool is_ip_address(struct slice host)
 
 /* Trusts IP addresses, localhost, names in --host-whitelist and names that a member advertises. A
  * DNS rebinding attack uses none of these. Over TLS, the certificate authenticates the name. */
-bool httpapi_is_trusted_host(const struct httpapi *api, struct net_http_req *req)
+static bool is_trusted_host(const struct httpapi *api, struct net_http_req *req)
 {
     struct slice host = host_name(net_http_header(req, "Host"));
     bool is_trusted = net_http_is_tls(req) || is_ip_address(host) ||
@@ -100,6 +92,14 @@ bool httpapi_is_trusted_host(const struct httpapi *api, struct net_http_req *req
         }
     }
     return is_trusted;
+}
+
+static bool is_host_allowed(const struct httpapi *api, struct net_http_req *req)
+{
+    const struct strv *l = api->o.host_whitelist;
+    return net_http_is_tls(req) || allows_any(api, l) ||
+           (api->o.rejects_other_sites && is_trusted_host(api, req)) ||
+           list_has(l, host_name(net_http_header(req, "Host")));
 }
 
 /* ---- certificates ---- */
@@ -139,8 +139,7 @@ const struct net_http_header *httpapi_cors_headers(void *arg, struct net_http_re
 {
     const struct httpapi *api = arg;
     struct slice origin = net_http_header(req, "Origin");
-    bool is_allowed =
-        is_host_allowed(api, req) && !is_common_name_ignored(api, req) && !httpapi_is_console(req);
+    bool is_allowed = is_host_allowed(api, req) && !is_common_name_ignored(api, req);
     size_t count = is_allowed ? api->origin_count : 0;
     for (size_t i = 0; i < count; i++) {
         const struct httpapi_origin *o = &api->origins[i];

@@ -165,11 +165,6 @@ static void add_gateway(struct httpapi *api)
         add_handler(api, httpapi_gateway_handler(api->gateway, "/v3/"), false);
         add_handler(api, httpapi_gateway_handler(api->gateway, "/v3beta/"), false);
     }
-    if (o.grpc != NULL && api->o.console != HTTPAPI_CONSOLE_OFF) {
-        api->history = mem_zalloc(sizeof(*api->history));
-        add_endpoint(api, "/console", false, httpapi_console);
-        add_endpoint(api, "/console/", false, httpapi_console);
-    }
 }
 
 struct httpapi *httpapi_create(const struct httpapi_options *opts)
@@ -187,6 +182,7 @@ struct httpapi *httpapi_create(const struct httpapi_options *opts)
     add_health_endpoint(api, "/readyz", httpapi_readyz);
     add_health_endpoint(api, "/readyz/", httpapi_readyz);
     add_endpoint(api, "/version", false, handle_version);
+    add_endpoint(api, "/console/history", false, httpapi_history);
     if (api->o.process != NULL) {
         add_endpoint(api, "/debug/vars", false, httpapi_debug_vars);
     }
@@ -205,7 +201,6 @@ void httpapi_destroy(struct httpapi *api)
     if (api->history_timer.is_active) {
         api->o.env->exec->ops->timer_stop(api->o.env->exec, &api->history_timer);
     }
-    mem_free(api->history);
     net_response_cache_deinit(&api->metrics_cache);
     mem_free(api->origins);
     mem_free(api);

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * A member's HTTP API: the JSON gateway (gateway.h), /health, /livez, /readyz, /version, /metrics,
- * /console, /debug/vars and /debug/pprof/.
+ * /console/history, /debug/vars and /debug/pprof/.
  *
  * Create the object, then pass its handlers, filter and CORS callback to a net_server. The object
  * must outlive that server. All errors are reported as HTTP responses.
@@ -27,14 +27,6 @@ struct httpapi_process {
     void (*memory)(uint64_t *out_resident, uint64_t *out_virtual);
 };
 
-/* Mode of the web console at /console (console/README.md). */
-enum httpapi_console_mode {
-    HTTPAPI_CONSOLE_OFF,
-    HTTPAPI_CONSOLE_READ,
-    /* also shows controls that write; the user's permissions apply in every mode */
-    HTTPAPI_CONSOLE_WRITE,
-};
-
 struct httpapi_options {
     struct driver *driver;
     struct service *service;
@@ -49,7 +41,6 @@ struct httpapi_options {
     const struct strv *host_whitelist;
     /* Instead, an empty list allows no other origin, and only hosts that cannot be rebound. */
     bool rejects_other_sites;
-    enum httpapi_console_mode console;     /* requires `grpc` */
     const struct httpapi_process *process; /* NULL disables /debug/ */
     bool has_pprof;
     bool has_client_cert_auth;
@@ -57,8 +48,7 @@ struct httpapi_options {
 
 /* Creates the API and its handler tables. Copies the options and borrows what they point to. */
 struct httpapi *httpapi_create(const struct httpapi_options *opts);
-/* Starts sampling for the console's charts, if the console is enabled. Call it once, when the
- * member begins to serve. */
+/* Starts sampling for the console's charts. Call it once, when the member begins to serve. */
 void httpapi_start(struct httpapi *api);
 /* Stops sampling and frees the API. */
 void httpapi_destroy(struct httpapi *api);

@@ -36,7 +36,7 @@ struct httpapi {
     size_t metrics_handler_count;
     struct net_response_cache metrics_cache;
     struct httpapi_probe serializable_probe, linearizable_probe;
-    struct history *history; /* NULL if the console is disabled */
+    struct history history;
     struct env_timer history_timer;
 };
 
@@ -61,14 +61,8 @@ void httpapi_health_on_gone(void *arg, struct net_http_req *req);
 /* Builds the CORS headers for each allowed origin. */
 void httpapi_cors_init(struct httpapi *api);
 
-/* Returns true if the console may be served under the request's Host, because DNS rebinding cannot
- * have produced that name. */
-bool httpapi_is_trusted_host(const struct httpapi *api, struct net_http_req *req);
-
-/* Handles /console and the files below it. */
-void httpapi_console(void *arg, struct net_http_req *req);
-/* Returns true if the request's path is /console or below it. */
-bool httpapi_is_console(struct net_http_req *req);
+/* Handles /console/history. */
+void httpapi_history(void *arg, struct net_http_req *req);
 
 /* Handles /debug/vars. */
 void httpapi_debug_vars(void *arg, struct net_http_req *req);

@@ -1,11 +1,3 @@
-console_files = []
-foreach name : ['style.css', 'icon.svg', 'api.js', 'dom.js', 'charts.js', 'costs.js', 'metrics.js',
-    'overview.js', 'value.js', 'keys.js', 'watch.js', 'main.js']
-  console_files += meson.project_source_root() / 'console' / name
-endforeach
-# The findings link to this page.
-console_files += meson.project_source_root() / 'docs/troubleshooting/doctor.md'
-
 web_protos = []
 foreach name : ['header', 'mvccpb', 'kv', 'watch', 'lease', 'cluster', 'maintenance',
     'authpb', 'auth', 'v3lockpb', 'v3electionpb', 'top', 'backup']
@@ -16,11 +8,6 @@ messages_def = custom_target('web_messages', output: 'messages.def', capture: tr
   command: [find_program(meson.project_source_root() / 'tools/api_tables.py'), '@INPUT@'],
   input: ['routes.def'] + web_protos)
 
-# Embeds the console's files as C arrays.
-console_def = custom_target('web_console', output: 'console.def', capture: true,
-  command: [find_program(meson.project_source_root() / 'tools/embed.py'), '@INPUT@'],
-  input: [meson.project_source_root() / 'console/index.html'] + console_files)
-
 # The part that does not depend on a member, for unit tests and the fuzz target.
 httpapi_json_lib = static_library('cairn_web_json', files('grpc_mapping.c', 'gateway.c', 'desc.c', 'history.c', 'json_in.c',
     'json_in_v1.c', 'json_out.c', 'json_scan.c', 'json_text.c', 'path.c', 'websocket.c', 'websocket_handshake.c'),
@@ -28,7 +15,7 @@ httpapi_json_lib = static_library('cairn_web_json', files('grpc_mapping.c', 'gat
 httpapi_json_dep = declare_dependency(link_with: httpapi_json_lib, sources: messages_def,
   dependencies: [net_dep, grpc_dep])
 
-httpapi_lib = static_library('cairn_httpapi', files('access.c', 'console.c', 'console_assets.c', 'debug.c', 'httpapi.c', 'health.c'), console_def,
+httpapi_lib = static_library('cairn_httpapi', files('access.c', 'debug.c', 'httpapi.c', 'health.c', 'history_endpoint.c'),
   include_directories: inc, dependencies: [httpapi_json_dep, service_dep, net_dep, metrics_dep])
 httpapi_dep = declare_dependency(link_with: httpapi_lib,
   dependencies: [httpapi_json_dep, service_dep, net_dep, metrics_dep])

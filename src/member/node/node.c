@@ -370,7 +370,6 @@ static void make_httpapi(struct node *n, size_t message_bytes_max)
         .cors = c->cors,
         .host_whitelist = c->host_whitelist,
         .rejects_other_sites = c->rejects_other_sites,
-        .console = c->console,
         .process = c->host != NULL ? &c->host->process : NULL,
         .has_pprof = c->has_pprof,
         .has_client_cert_auth = c->service.client_cert_auth,

@@ -133,7 +133,6 @@ struct node_config {
     const char *real_data_dir;      /* driver.data_dir, absolute and without links; may be NULL */
     bool has_json_gateway;
     bool has_pprof;
-    enum httpapi_console_mode console;
     const struct strv *cors; /* NULL allows all, as for host_whitelist */
     const struct strv *host_whitelist;
     bool rejects_other_sites; /* as in httpapi_options */

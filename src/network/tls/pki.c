@@ -6,7 +6,6 @@
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
-#include <openssl/pkcs12.h>
 #include <openssl/rand.h>
 #include <openssl/x509v3.h>
 
@@ -195,34 +194,6 @@ int pki_issue(const struct pki_ca *ca, const struct pki_request *r, struct pki_p
     int err = finish(ok, cert, key, out, error);
     return err != 0 ? err
                     : pki_check(ca, r, buf_slice(&out->cert), buf_slice(&out->key), &end_s, error);
-}
-
-int pki_pair_to_pkcs12(const struct pki_pair *p, const char *label, const char *password,
-                       struct buf *out, struct buf *error)
-{
-    STACK_OF(X509) *certs = NULL;
-    EVP_PKEY *key = NULL;
-    PKCS12 *file = NULL;
-    unsigned char *der = NULL;
-    int err = tls_pem_certs(buf_slice(&p->cert), false, &certs, error);
-    err = err != 0 ? err : tls_pem_key(buf_slice(&p->key), &key, error);
-    if (err == 0) {
-        file = PKCS12_create(password, label, key, sk_X509_value(certs, 0), NULL, 0, 0, 0, 0, 0);
-    }
-    int len = file != NULL ? i2d_PKCS12(file, &der) : 0;
-    if (len > 0) {
-        buf_append(out, der, (size_t)len);
-    } else if (err == 0) {
-        buf_append_cstr(error, "cannot create a PKCS#12 file: ");
-        tls_error_text(error);
-        err = ERR_INVALID;
-    }
-    ERR_clear_error();
-    OPENSSL_free(der);
-    PKCS12_free(file);
-    EVP_PKEY_free(key);
-    sk_X509_pop_free(certs, X509_free);
-    return err;
 }
 
 /* ---- the CA ---- */

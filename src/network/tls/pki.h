@@ -118,10 +118,6 @@ bool pki_retired_has_any(const struct pki_retired *r, const struct pki_ca *ca);
  * not valid at r->now_s. The caller frees `out`, also after a failure. */
 MUST_USE int pki_issue(const struct pki_ca *ca, const struct pki_request *r, struct pki_pair *out,
                        struct buf *error);
-/* Appends a PKCS#12 file (RFC 7292) with the certificate and key from pki_issue, encrypted with
- * `password`. It contains no CA certificate. A browser shows it as `label`. */
-MUST_USE int pki_pair_to_pkcs12(const struct pki_pair *p, const char *label, const char *password,
-                                struct buf *out, struct buf *error);
 /* Checks that the signing CA issued the certificate, and that it is valid at r->now_s for r's role
  * and hosts. Also checks that `key` matches, unless it is SLICE_NULL. Both are PEM text.
  *

@@ -727,29 +727,6 @@ static void build_checks(const struct flags *f, struct node_config *m)
     m->service.request_timeout_ms = REQUEST_TIMEOUT_MS + 2 * flag_uint(f, FLAG_ID_ELECTION_TIMEOUT);
 }
 
-static bool is_local(const struct strv *urls)
-{
-    size_t i = 0;
-    while (i < urls->count && url_is_local(urls->items[i])) {
-        i++;
-    }
-    return i == urls->count;
-}
-
-enum httpapi_console_mode config_console(const struct config *c, bool is_etcd_name)
-{
-    const char *text = flag_text(c->flags, FLAG_ID_CONSOLE);
-    if (strcmp(text, "auto") == 0) {
-        bool is_on =
-            !is_etcd_name && is_local(&c->listen_client) && is_local(&c->listen_client_http);
-        return is_on ? HTTPAPI_CONSOLE_READ : HTTPAPI_CONSOLE_OFF;
-    }
-    if (strcmp(text, "write") == 0) {
-        return HTTPAPI_CONSOLE_WRITE;
-    }
-    return strcmp(text, "read") == 0 ? HTTPAPI_CONSOLE_READ : HTTPAPI_CONSOLE_OFF;
-}
-
 /* Sets the options of the HTTP endpoints. */
 static void build_http(const struct flags *f, struct config *c, struct node_config *m)
 {

@@ -87,9 +87,6 @@ MUST_USE int config_build(struct flags *f, const char *default_host, struct conf
                           struct buf *error);
 /* Returns true if config_build put the default host into an advertise URL. */
 bool config_uses_default_host(const struct config *c);
-/* Resolves --console. `auto` enables the read-only console only if all client listeners are local
- * and the program was not started as etcd. */
-enum httpapi_console_mode config_console(const struct config *c, bool is_etcd_name);
 /* Frees the configuration, but not its flags. */
 void config_deinit(struct config *c);
 /* Checks that no address is both a gRPC and an HTTP-only client listener. Part of step 2, whose

@@ -24,7 +24,6 @@ static const char *const group_titles[FLAG_GROUP_COUNT] = {
     [FLAG_GROUP_REPAIR] = "Corruption repair (Cairn only)",
     [FLAG_GROUP_LIMITS] = "Memory and I/O limits (Cairn only)",
     [FLAG_GROUP_AUDIT] = "Audit log (Cairn only)",
-    [FLAG_GROUP_CONSOLE] = "Web console (Cairn only)",
     [FLAG_GROUP_PEER] = "Peer extensions (Cairn only)",
     [FLAG_GROUP_PKI] = "Built-in PKI (Cairn only)",
     [FLAG_GROUP_COMPAT] = "Compatibility version (Cairn only)",

@@ -62,11 +62,6 @@ struct backup_server {
     struct buf member_error; /* the member's error, if it failed */
 };
 
-static bool has_console(const struct backup_server *m)
-{
-    return url_is_local(m->url) && !url_is_unix(m->url);
-}
-
 static void print_instructions(struct backup_server *m)
 {
     char time[BACKUP_RFC3339_BYTES];
@@ -77,11 +72,9 @@ static void print_instructions(struct backup_server *m)
                "in another terminal: ETCDCTL_ENDPOINTS=%s cairnctl get --prefix KEY\n"
                "`get --rev` can read revision %" PRId64 " and later\n",
                m->point.revision, time, m->url, m->url, m->point.base);
-    if (has_console(m)) {
-        buf_printf(&out, "web console: %s/console\n", m->url);
-    } else if (url_is_unix(m->url)) {
-        buf_append_cstr(&out,
-                        "only your user can open this socket; use --listen for the web console\n");
+    buf_printf(&out, "web console: ETCDCTL_ENDPOINTS=%s cairnctl console\n", m->url);
+    if (url_is_unix(m->url)) {
+        buf_append_cstr(&out, "only your user can open this socket\n");
     }
     buf_append_cstr(&out, "press Ctrl-C to stop the server and remove the copy\n");
     (void)!os_write(OS_STDOUT, buf_slice(&out));
@@ -137,7 +130,6 @@ static void configure(struct backup_server *m)
         .host_whitelist = &m->hosts,
         .rejects_other_sites = true,
         .has_json_gateway = true,
-        .console = has_console(m) ? HTTPAPI_CONSOLE_READ : HTTPAPI_CONSOLE_OFF,
         .events = &events,
         .arg = m,
     };

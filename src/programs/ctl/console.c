@@ -5,7 +5,8 @@
  * Every path starts with a random token. Unlike a cookie, it is not sent to other ports of localhost.
  *
  *     /TOKEN/console...        the page's files
- *     /TOKEN/console/report    runs `doctor`, and returns its findings, the members and /metrics
+ *     /TOKEN/console/report    runs `doctor`, and returns its findings, the members, and one
+ *                              member's /metrics and /console/history
  *     /TOKEN/console/decode    a Kubernetes value as YAML, or the difference between two
  *     /TOKEN/v3/...            a few methods of the JSON gateway, relayed over gRPC to one member
  *
@@ -18,10 +19,10 @@
 
 #include "base/gocompat.h"
 #include "base/list.h"
+#include "ctl/console_assets.h"
 #include "ctl/decode.h"
 #include "ctl/doctor_collect.h"
 #include "ctl/pki_cmd.h"
-#include "httpapi/console_assets.h"
 #include "httpapi/json_in.h"
 #include "httpapi/json_out.h"
 #include "net/server.h"
@@ -241,7 +242,7 @@ static void on_request(void *arg, struct net_http_req *req)
     } else if (slice_equal_cstr(path, "/console/decode")) {
         decode_respond(req);
     } else {
-        console_respond_asset(req, path, s->writes, true);
+        console_respond_asset(req, path, s->writes);
     }
 }
 
@@ -266,7 +267,7 @@ static void on_writable(void *arg, struct net_http_req *req)
 /* ---- the report ---- */
 
 /* Stays with one member while it has a leader, so that the charts have no jumps. Returns NULL if no member responds. */
-static const struct doctor_probe *member_select(struct console *s, struct doctor_collector *col)
+static struct doctor_probe *member_select(const struct console *s, struct doctor_collector *col)
 {
     struct doctor_probe *best = NULL;
     for (size_t i = 0, best_rank = 0; i < col->probe_count; i++) {
@@ -279,28 +280,41 @@ static const struct doctor_probe *member_select(struct console *s, struct doctor
             best_rank = rank;
         }
     }
-    if (best != NULL && best->status->header->member_id != s->member_id) {
-        struct client *old = s->client;
-        s->client = NULL;
-        LIST_FOREACH (&s->calls, node) {
-            client_call_cancel(LIST_ENTRY(node, struct request, node)->call);
-        }
-        s->client = best->client;
-        s->member_id = best->status->header->member_id;
-        best->client = old; /* the collector destroys it */
-    }
     return best;
+}
+
+/* Relays later calls to the probe's member, and takes the probe's client for that. */
+static void member_switch(struct console *s, struct doctor_probe *probe)
+{
+    if (probe->status->header->member_id == s->member_id) {
+        return;
+    }
+    struct client *old = s->client;
+    s->client = NULL;
+    LIST_FOREACH (&s->calls, node) {
+        client_call_cancel(LIST_ENTRY(node, struct request, node)->call);
+    }
+    s->client = probe->client;
+    s->member_id = probe->status->header->member_id;
+    probe->client = old; /* the collector destroys it */
 }
 
 static void report_encode(struct console *s, struct doctor_collector *col, struct buf *out)
 {
-    const struct doctor_probe *own = member_select(s, col);
+    struct doctor_probe *own = member_select(s, col);
+    struct net_response history = {0};
+    if (own != NULL) {
+        history = doctor_http_get(s->c, own, "/console/history");
+        member_switch(s, own);
+    }
     struct doctor_findings findings;
     struct buf status = BUF_INIT;
     doctor_evaluate(&col->state, &findings);
     buf_printf(out, "{\"own\":\"%llu\",\"at\":%.0f,\"metrics\":", (unsigned long long)s->member_id,
                own != NULL ? own->metrics_at_s * 1000 : 0);
     json_put_go_string(out, own != NULL ? own->metrics : SLICE_NULL);
+    buf_append_cstr(out, ",\"history\":");
+    json_put_go_string(out, history.status == 200 ? history.body : SLICE_NULL);
     buf_append_cstr(out, ",\"doctor\":");
     doctor_print_json(&col->state, &findings, out);
     buf_append_cstr(out, ",\"list\":");

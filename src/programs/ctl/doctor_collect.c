@@ -55,7 +55,7 @@ static int64_t wall_ns(struct ctl *c)
 }
 
 /* Queries the connected endpoint. The status is 0 if the connection is down. */
-static struct net_response http_get(struct ctl *c, struct doctor_probe *s, const char *path)
+struct net_response doctor_http_get(struct ctl *c, struct doctor_probe *s, const char *path)
 {
     for (size_t i = 0; i < client_endpoint_count(s->client); i++) {
         struct client_endpoint_state e = client_endpoint_at(s->client, i);
@@ -74,7 +74,7 @@ static void detect_restore(struct ctl *c, struct doctor_probe *s)
     static const struct slice prefixes[] = {[DOCTOR_RESTORING] = SLICE_LIT("[-]restore failed: "),
                                             [DOCTOR_UNUSABLE] = SLICE_LIT("[-]data failed: "),
                                             [DOCTOR_JOINING] = SLICE_LIT("[-]join failed: ")};
-    struct net_response f = http_get(c, s, "/readyz");
+    struct net_response f = doctor_http_get(c, s, "/readyz");
     for (enum doctor_absence i = DOCTOR_RESTORING; f.status == 503 && i <= DOCTOR_JOINING; i++) {
         if (slice_has_prefix(f.body, prefixes[i])) {
             s->absence = i;
@@ -123,7 +123,7 @@ static struct doctor_probe *probe_endpoint(struct doctor_collector *col, const s
         s->failure = arena_copy_text(c, &c->fail.text);
     } else if ((s->status = doctor_fetch_status(c, s->client)) == NULL) {
         /* /metrics needs no login. */
-        s->is_denying_etcd = was_denied(c) && is_from_etcd(http_get(c, s, "/metrics").body);
+        s->is_denying_etcd = was_denied(c) && is_from_etcd(doctor_http_get(c, s, "/metrics").body);
         ctl_explain_error(c, s->client, STATUS);
         s->failure = arena_copy_text(c, &c->error.text);
         detect_restore(c, s);
@@ -191,7 +191,7 @@ static void select_cluster(struct doctor_collector *col)
 static void fetch_metrics(struct ctl *c, struct doctor_probe *s)
 {
     int64_t started_ns = wall_ns(c);
-    struct net_response f = http_get(c, s, "/metrics");
+    struct net_response f = doctor_http_get(c, s, "/metrics");
     if (f.status == 200) {
         s->metrics = f.body;
         s->metrics_at_s = (double)started_ns / 1e9;
@@ -549,13 +549,13 @@ static void collect_versions(struct doctor_collector *col)
 static void collect_etcd_settings(struct ctl *c, struct doctor_probe *s, struct doctor_member *m)
 {
     struct buf flags = BUF_INIT;
-    struct net_response vars = http_get(c, s, "/debug/vars");
+    struct net_response vars = doctor_http_get(c, s, "/debug/vars");
     if (vars.status == 200 && doctor_etcd_rejected_flags(vars.body, &flags) == 0) {
         m->rejected_flags = arena_copy_text(c, &flags);
     }
     buf_deinit(&flags);
     if (m->minor <= 5) {
-        struct net_response keys = http_get(c, s, "/v2/keys/");
+        struct net_response keys = doctor_http_get(c, s, "/v2/keys/");
         m->serves_v2 = keys.status == 200 || keys.status == 401 || keys.status == 403;
         m->has_v2_keys = keys.status == 200 && doctor_etcd_lists_v2_keys(keys.body);
     }

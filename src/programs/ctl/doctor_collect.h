@@ -22,6 +22,7 @@
 
 #include "ctl/ctl.h"
 #include "ctl/doctor.h"
+#include "ctl/peer_port.h"
 
 /* Result of querying one endpoint. */
 struct doctor_probe {
@@ -52,6 +53,8 @@ struct doctor_collector {
 /* Initializes the collector and fills its `state`. The settings must be loaded. Returns an exit
  * status, with ctl.fail set, only for invalid flags or files. */
 MUST_USE int doctor_collect(struct doctor_collector *col, struct ctl *c);
+/* Requests `path` from the probe's endpoint, like ctl_http_get. The status is 0 without a response. */
+struct net_response doctor_http_get(struct ctl *c, struct doctor_probe *s, const char *path);
 /* Closes the clients. Also required after a failure. */
 void doctor_collector_deinit(struct doctor_collector *col);
 

@@ -13,7 +13,6 @@ enum {
     NS_PER_S = 1000000000,
     ADMIN_VALIDITY_S = 365 * 24 * 3600,
     BACKUP_KEY_BYTES = 32,
-    PASSWORD_BYTES = 16,
     NAME_BYTES_MAX = 64, /* ub-common-name of RFC 5280 */
 };
 
@@ -289,31 +288,6 @@ static int write_pem(struct ctl *c, const char *ca_dir, const char *dir,
     return rc;
 }
 
-/* Also writes the certificate as PEM, because rotate-ca cannot read the encrypted file. */
-static int write_pkcs12(struct ctl *c, const char *dir, const char *name,
-                        const struct pki_pair *pair)
-{
-    struct buf password = BUF_INIT, der = BUF_INIT;
-    append_random(c, PASSWORD_BYTES, &password);
-    int rc =
-        ctl_pki_status(c, pki_pair_to_pkcs12(pair, name, buf_cstr(&password), &der, &c->fail.text));
-    const struct ctl_pki_file files[] = {
-        {ctl_pki_path(c, "%s.p12", name), buf_slice(&der), 0600},
-        {ctl_pki_path(c, "%s.p12.crt", name), buf_slice(&pair->cert), 0644}};
-    rc = rc != 0 ? rc : ctl_pki_files_create(c, dir, 0700, files, ARRAY_LEN(files));
-    if (rc == 0) {
-        buf_printf(
-            &c->out,
-            "Import %s/%s.p12 into the browser as a personal certificate. It is not a user.\n"
-            "The file's password is shown only once.\n"
-            "Password: %s\n",
-            dir, name, buf_cstr(&password));
-    }
-    buf_wipe(&password);
-    buf_deinit(&der);
-    return rc;
-}
-
 static int issue(struct ctl *c, const char *ca_dir, const char *out_dir,
                  const struct pki_request *r)
 {
@@ -322,8 +296,7 @@ static int issue(struct ctl *c, const char *ca_dir, const char *out_dir,
     int err = pki_ca_read(c->env->disk, ca_dir, PKI_CLIENT_CA, &ca, &c->fail.text);
     int rc = ctl_pki_status(c, err != 0 ? err : pki_issue(ca, r, &pair, &c->fail.text));
     if (rc == 0) {
-        rc = cli_bool(c->cli, "browser") ? write_pkcs12(c, out_dir, r->name, &pair)
-                                         : write_pem(c, ca_dir, out_dir, r, &pair);
+        rc = write_pem(c, ca_dir, out_dir, r, &pair);
     }
     if (rc == 0 && pki_ca_expiry_s(ca) < r->now_s + r->validity_s) {
         buf_append_cstr(&c->err, "Warning: the CA expires before --validity ends, and so does this "
@@ -341,8 +314,7 @@ static int run_issue(struct cli_ctx *ctx)
     const char *ca_dir = ctl_pki_path(c, "%s/" CTL_PKI_MEMBER_DIR, dir);
     struct pki_request r = {.role = PKI_CLIENT,
                             .name = ctl_cstr(c, ctx->args[0]),
-                            .is_anonymous =
-                                cli_bool(ctx, "browser") || cli_bool(ctx, "no-common-name"),
+                            .is_anonymous = cli_bool(ctx, "no-common-name"),
                             .now_s = ctl_pki_now_s(c)};
     if (env_exists(c->env->disk, ctl_pki_path(c, "%s/ca.key", dir))) {
         ca_dir = dir; /* a member's directory, or kubeadm's */
@@ -370,8 +342,6 @@ static int run_issue(struct cli_ctx *ctx)
 static const struct cli_flag init_flags[] = {DIR_FLAG, CA_VALIDITY_FLAG, {.name = NULL}};
 
 static const struct cli_flag issue_flags[] = {
-    {"browser", 0, CLI_BOOL, NULL,
-     "write a PKCS#12 file for a browser, and print its password; implies --no-common-name"},
     DIR_FLAG,
     {"no-common-name", 0, CLI_BOOL, NULL,
      "omit the common name, for a client of the JSON gateway that logs in with a password"},
@@ -409,20 +379,17 @@ const struct cli_cmd ctl_pki_cmds[] = {
      .run = run_init},
     {.use = "issue <name>",
      .brief = "Issue a client certificate",
-     .detail = "Writes NAME.crt and NAME.key, and never overwrites a file. With authentication "
-               "enabled, the name is the client's user.\n\n"
-               "The JSON gateway and the console then reject a certificate that has a common name, "
-               "as etcd does. "
-               "Use --no-common-name for an application, or --browser, which writes NAME.p12 and "
-               "its certificate NAME.p12.crt. "
-               "Such a client logs in with a password.\n\n"
-               "--dir may also be a member's --pki-dir, such as kubeadm's. The files are then "
-               "written to the current directory by default.",
+     .detail =
+         "Writes NAME.crt and NAME.key, and never overwrites a file. With authentication "
+         "enabled, the name is the client's user.\n\n"
+         "The JSON gateway then rejects a certificate that has a common name, "
+         "as etcd does. "
+         "Use --no-common-name for a client of the gateway, which then logs in with a password.\n\n"
+         "--dir may also be a member's --pki-dir, such as kubeadm's. The files are then "
+         "written to the current directory by default.",
      .example = "  @ pki issue kube-apiserver\n\n"
                 "  # A certificate for one day\n"
-                "  @ pki issue alice --validity=24h --out=alice\n\n"
-                "  # A certificate for the console\n"
-                "  @ pki issue alice --browser",
+                "  @ pki issue alice --validity=24h --out=alice",
      .flags = issue_flags,
      .args = CLI_ARGS_ONE,
      .run = run_issue},

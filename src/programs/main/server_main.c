@@ -357,18 +357,6 @@ static void on_hangup(void *arg, int signo)
     server_reload(p->run.server);
 }
 
-static void log_console_url(const struct config *c)
-{
-    const struct node_config *m = &c->server.member;
-    if (m->console != HTTPAPI_CONSOLE_OFF && m->has_json_gateway &&
-        c->advertise_client_urls.count > 0) {
-        struct buf url = BUF_INIT;
-        buf_printf(&url, "%s/console", c->advertise_client_urls.items[0]);
-        log_info("web console is available", LOG_STR("url", buf_cstr(&url)));
-        buf_deinit(&url);
-    }
-}
-
 /* Until the member serves, SIGHUP stays pending, so that a reload neither kills the process nor is
  * lost. SIGTERM and SIGINT end the process immediately, because nothing needs a graceful
  * shutdown. */
@@ -397,7 +385,6 @@ static void on_serving(void *run)
     } else {
         os_signal_block(SIGHUP, false);
     }
-    log_console_url(&p->run.config);
 }
 
 /* ---- main ---- */

@@ -87,7 +87,6 @@ static int make_config(struct server_run *r)
     r->config.server.member.host = &server_host;
     struct driver_config *dc = &r->config.server.member.driver;
     dc->auto_upgrade = r->is_etcd || dc->pin != NULL;
-    r->config.server.member.console = config_console(&r->config, r->is_etcd);
     if (config_uses_default_host(&r->config)) {
         log_info("detected default host for advertise", LOG_STR("host", host));
     }

@@ -314,36 +314,6 @@ static void internal_settings_reach_the_member(void **state)
     }
 }
 
-static void console_mode_depends_on_the_listeners(void **state)
-{
-    (void)state;
-    static const struct {
-        const char *args[ARGS_MAX];
-        bool is_etcd_name;
-        enum httpapi_console_mode mode;
-    } cases[] = {
-        {{NULL}, false, HTTPAPI_CONSOLE_READ},
-        {{NULL}, true, HTTPAPI_CONSOLE_OFF},
-        {{"--listen-client-urls=http://127.0.0.1:1,http://[::1]:1"}, false, HTTPAPI_CONSOLE_READ},
-        {{"--listen-client-urls=http://127.0.0.1:1,http://10.0.0.1:1"}, false, HTTPAPI_CONSOLE_OFF},
-        {{"--listen-client-http-urls=http://0.0.0.0:1"}, false, HTTPAPI_CONSOLE_OFF},
-        {{"--listen-client-urls=http://0.0.0.0:1", "--console=read"}, true, HTTPAPI_CONSOLE_READ},
-        {{"--console=write"}, false, HTTPAPI_CONSOLE_WRITE},
-        {{"--console=off"}, false, HTTPAPI_CONSOLE_OFF},
-    };
-    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
-        struct flags f;
-        struct config c;
-        struct buf error = BUF_INIT;
-        parse(&f, cases[i].args);
-        assert_int_equal(config_build(&f, "", &c, &error), 0);
-        assert_int_equal(config_console(&c, cases[i].is_etcd_name), cases[i].mode);
-        config_deinit(&c);
-        flags_deinit(&f);
-        buf_deinit(&error);
-    }
-}
-
 /* ---- listener and cluster checks ---- */
 
 static const struct {
@@ -431,7 +401,6 @@ int main(void)
         cmocka_unit_test(log_rotation_config_is_parsed),
         cmocka_unit_test(defaults_are_derived),
         cmocka_unit_test(internal_settings_reach_the_member),
-        cmocka_unit_test(console_mode_depends_on_the_listeners),
         cmocka_unit_test(listener_and_cluster_errors_match_etcd),
         cmocka_unit_test(too_many_urls_are_rejected),
     };

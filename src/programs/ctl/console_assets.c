@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "httpapi/console_assets.h"
+#include "ctl/console_assets.h"
 
 #include "base/version.h"
 
@@ -12,7 +12,7 @@ struct asset {
 static const struct asset assets[] = {
 #define ASSET(name, type, ...)                                                                     \
     {name, type, {(const uint8_t[]){__VA_ARGS__}, sizeof((const uint8_t[]){__VA_ARGS__})}},
-#include "httpapi/console.def"
+#include "ctl/console.def"
 #undef ASSET
 };
 
@@ -34,8 +34,7 @@ void console_respond(struct net_http_req *req, int status, const char *type, str
     net_http_respond(req, status, headers, ARRAY_LEN(headers), body);
 }
 
-void console_respond_asset(struct net_http_req *req, struct slice path, bool writes,
-                           bool is_cairnctl)
+void console_respond_asset(struct net_http_req *req, struct slice path, bool writes)
 {
     const struct slice directory = SLICE_LIT("/console/");
     const struct asset *found = slice_equal_cstr(path, "/console") ? &assets[0] : NULL;
@@ -50,8 +49,8 @@ void console_respond_asset(struct net_http_req *req, struct slice path, bool wri
                          1, SLICE_NULL);
     } else if (slice_equal_cstr(path, "/console/about")) {
         struct buf body = BUF_INIT;
-        buf_printf(&body, "{\"version\":\"" VERSION_CAIRN "\",\"writes\":%s,\"cairnctl\":%s}",
-                   writes ? "true" : "false", is_cairnctl ? "true" : "false");
+        buf_printf(&body, "{\"version\":\"" VERSION_CAIRN "\",\"writes\":%s}",
+                   writes ? "true" : "false");
         console_respond(req, 200, "application/json", buf_slice(&body));
         buf_deinit(&body);
     } else {
