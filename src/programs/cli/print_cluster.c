@@ -372,7 +372,7 @@ static void status_row(struct print_table *t, size_t i, const struct print_statu
 static int print_short_status(struct printer *p, struct print_table *full)
 {
     static const size_t columns[] = {0, 1, 2, 4, 8, 9, 10, 11, 12, 13};
-    const char *headings[ARRAY_LEN(columns)];
+    const char *headings[ARRAY_LEN(columns)] = {0};
     struct print_table t;
     print_table_init(&t, headings, ARRAY_LEN(columns), full->rows);
     for (size_t c = 0; c < ARRAY_LEN(columns); c++) {
