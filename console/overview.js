@@ -42,7 +42,7 @@ function sampleOf(before, now) {
 // ---- members ----
 
 // Returns the style and the title of the headline.
-function headlineOf(findings, isCluster) {
+function headlineOf(findings) {
   const has = (value) => findings.some((f) => f.severity === value || f.identifier === value);
   if (has('critical')) return ['bad', has('quorum_lost') ? 'Quorum lost' : 'Unhealthy'];
   if (has('warning')) return ['warn', 'Needs attention'];

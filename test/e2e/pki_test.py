@@ -1,7 +1,6 @@
 """`cairnctl pki` and --pki-dir: issuing, renewal and CA rotation. `make pki-soak` runs the long form of the load test."""
 import fcntl
 import json
-import re
 import shutil
 import ssl
 import time
