@@ -162,6 +162,23 @@ def test_users_after_a_snapshot_restore_with_the_same_token(t):
     assert r.ctl('--user', 'root:secret', 'user', 'list')[0].split() == ['root']
 
 
+def test_a_recovery_point_inside_a_log_object_continues_the_backup(t):
+    """No record of the file ends a log object, so only the member list identifies the parent timeline."""
+    _, url = repository(t)
+    s = server(t, url, '--backup-interval', '1h').start()
+    s.ctl('backup', 'wait')
+    s.ctl('put', 'kept', 'value')
+    s.ctl('put', 'deleted', 'value')
+    point = s.json('del', 'deleted')['header']['revision']
+    put(s, 'undone')
+    s.stop()
+    shutil.rmtree(s.data_dir)
+    restore_members(t, url, [s], '--to', point)
+    put(s.start(), 'after')
+    s.stop()
+    assert keys(restored(t, url)) == ['after', 'kept']
+
+
 def test_a_snapshot_restore_with_a_bump_continues_the_backup(t):
     """No record that ends a log object survives the compaction."""
     _, url = repository(t)
