@@ -213,7 +213,6 @@ def test_a_leader_with_an_unread_corrupt_page_does_not_block_a_follower(t):
 @pytest.mark.nightly
 @pytest.mark.parametrize('is_wrong', [False, True])
 def test_among_members_of_the_previous_release(t, is_wrong):
-    """They know only SHA-256 digests."""
     c = Cluster(t)
     new, *old = c.members
     for m in old:

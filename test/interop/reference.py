@@ -22,7 +22,7 @@ VERSIONS = ['3.5', '3.6', '3.7']  # a current patch release of each
 OLD_RELEASES = ['3.5.0', '3.5.4', '3.5.9', '3.5.16', '3.6.0']  # these have bugs that leave traces in a data directory
 PROGRAMS = {'etcd': 'server', 'etcdctl': 'etcdctl', 'etcdutl': 'etcdutl'}
 
-PREVIOUS_RELEASE = '8ef3f7e8'  # the commit of Cairn 0.3.0
+PREVIOUS_RELEASE = '07dfa379'  # the commit of Cairn 0.4.0
 
 
 class Missing(unittest.SkipTest):

@@ -207,13 +207,7 @@ static void on_response(void *arg, const struct net_response *a)
     /* The ID keeps a wrong peer URL from counting one member twice. */
     if (a->err == 0 && a->status == 200 && digest_response_decode(a->body, &peer) == 0 &&
         peer.member_id == voter_at(c, c->requested - 1)) {
-        if (peer.algorithm == c->chunk.algorithm) {
-            vote_count(c, &peer);
-        } else if (c->chunk.algorithm != DIGEST_SHA256) {
-            c->chunk.algorithm = DIGEST_SHA256; /* for the rest of the pass: the peer runs 0.3.0 */
-            wait_ms(c, 0);
-            return;
-        }
+        vote_count(c, &peer);
     }
     request_next(c);
 }
@@ -288,8 +282,7 @@ static void digest_run(struct env_job *job)
     struct digest_job *j = container_of(job, struct digest_job, job);
     assert_thread(THREAD_WORKER);
     const struct backend_rev from = {.main = j->chunk.from_main, .sub = j->chunk.from_sub};
-    j->err = mvcc_digest_read(backend_view_tx(j->view), from, j->chunk.last_rev,
-                              j->chunk.algorithm == DIGEST_GMAC, &j->digest);
+    j->err = mvcc_digest_read(backend_view_tx(j->view), from, j->chunk.last_rev, &j->digest);
 }
 
 static void own_done(struct divergence_check *c, const struct digest_job *j,
@@ -326,8 +319,7 @@ static void digest_done(struct env_job *job)
                                         .index = backend_view_index(j->view),
                                         .rev = j->digest.rev,
                                         .compaction = j->digest.compaction,
-                                        .hash = j->digest.hash,
-                                        .algorithm = j->chunk.algorithm};
+                                        .hash = j->digest.hash};
     ensure(j->request != NULL ? c->responses > 0 : c->is_reading);
     backend_view_release(j->view);
     if (j->request != NULL) {
@@ -363,8 +355,7 @@ static void on_timer(struct env_timer *t)
     struct divergence_check *c = container_of(t, struct divergence_check, timer);
     ensure(!c->is_reading && c->request == NULL);
     if (c->chunk.from_main == 0) {
-        c->chunk = (struct digest_request){
-            .from_main = 1, .last_rev = INT64_MAX, .algorithm = DIGEST_GMAC};
+        c->chunk = (struct digest_request){.from_main = 1, .last_rev = INT64_MAX};
         c->began_ms = now_of(c);
         c->failures = 0;
         c->wants_pass = false;

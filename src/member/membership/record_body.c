@@ -80,22 +80,24 @@ static int varints_decode(struct slice body, uint64_t out[DIGEST_FIELDS])
     return s.err;
 }
 
+enum { DIGEST_GMAC = 1 };
+
 void digest_request_encode(struct buf *out, const struct digest_request *r)
 {
     wire_append_u64(out, 1, (uint64_t)r->from_main);
     wire_append_u64(out, 2, (uint64_t)r->from_sub);
     wire_append_u64(out, 3, (uint64_t)r->last_rev);
-    wire_append_u64(out, 4, r->algorithm);
+    wire_append_u64(out, 4, DIGEST_GMAC);
 }
 
 int digest_request_decode(struct slice body, struct digest_request *out)
 {
     uint64_t n[DIGEST_FIELDS] = {0};
-    if (varints_decode(body, n) != 0 || n[1] == 0 || (n[1] | n[2] | n[3]) > INT64_MAX) {
+    if (varints_decode(body, n) != 0 || n[1] == 0 || (n[1] | n[2] | n[3]) > INT64_MAX ||
+        n[4] != DIGEST_GMAC) {
         return ERR_MALFORMED;
     }
-    *out = (struct digest_request){(int64_t)n[1], (int64_t)n[2], (int64_t)n[3],
-                                   n[4] == DIGEST_GMAC ? DIGEST_GMAC : DIGEST_SHA256};
+    *out = (struct digest_request){(int64_t)n[1], (int64_t)n[2], (int64_t)n[3]};
     return 0;
 }
 
@@ -106,15 +108,15 @@ void digest_response_encode(struct buf *out, const struct digest_response *r)
     wire_append_u64(out, 3, (uint64_t)r->rev);
     wire_append_u64(out, 4, (uint64_t)r->compaction);
     wire_append_u64(out, 5, r->hash);
-    wire_append_u64(out, 6, r->algorithm);
+    wire_append_u64(out, 6, DIGEST_GMAC);
 }
 
 int digest_response_decode(struct slice body, struct digest_response *out)
 {
     uint64_t n[DIGEST_FIELDS] = {0};
-    if (varints_decode(body, n) != 0 || n[1] == 0 || n[3] > INT64_MAX) {
+    if (varints_decode(body, n) != 0 || n[1] == 0 || n[3] > INT64_MAX || n[6] != DIGEST_GMAC) {
         return ERR_MALFORMED;
     }
-    *out = (struct digest_response){n[1], n[2], (int64_t)n[3], (int64_t)n[4], n[5], n[6]};
+    *out = (struct digest_response){n[1], n[2], (int64_t)n[3], (int64_t)n[4], n[5]};
     return 0;
 }

@@ -12,6 +12,9 @@
  *   request    1 first revision | 2 its sub-revision | 3 last revision | 4 algorithm
  *   response   1 member ID | 2 Raft index | 3 revision | 4 compaction | 5 hash | 6 algorithm
  *
+ * The algorithm is always 1, GMAC. A message with another one is malformed, so hashes of different
+ * algorithms are never compared.
+ *
  * Encoders append to `out`. Decoders return slices into the body, or ERR_MALFORMED or ERR_TRUNCATED
  * for invalid bytes or values. The caller limits the body size.
  * Thread: any. See integrity/page_repair.h; test/fuzz/peer_body_fuzz.c.
@@ -31,14 +34,10 @@ void record_body_add(struct buf *out, struct slice key, struct slice value);
 /* Decodes the next record and advances *rest. Returns ERR_END after the last one. */
 MUST_USE int record_body_next(struct slice *rest, struct slice *key, struct slice *value);
 
-/* A member that does not know the requested algorithm responds with DIGEST_SHA256. */
-enum { DIGEST_SHA256, DIGEST_GMAC };
-
 struct digest_request {
     int64_t from_main;
     int64_t from_sub;
     int64_t last_rev;
-    uint64_t algorithm;
 };
 
 /* One member's mvcc_digest, and the Raft index of the state that it was read from. */
@@ -48,7 +47,6 @@ struct digest_response {
     int64_t rev;
     int64_t compaction;
     uint64_t hash;
-    uint64_t algorithm;
 };
 
 /* Encodes a digest request. */

@@ -13,7 +13,7 @@
  * A lease must not expire while writes succeed through this member. Writes need no new connection
  * to the leader, but the POST may. A renewal whose POST fails or is slow therefore also takes the
  * path of the writes, as a MsgReadIndex with a special context. Once a leader has responded that
- * way, renewals try it first. etcd and Cairn 0.3.0 treat the message as a read, which is harmless.
+ * way, renewals try it first. etcd treats the message as a read, which is harmless.
  *
  * Source: client-api 2.3, peer-protocol 2.13.
  */

@@ -289,11 +289,7 @@ static void print_sizes(Cairnpb__TopSize *const *rows, size_t count, const char 
         put_escaped(&name, slice_make(rows[i]->prefix.data, rows[i]->prefix.len));
         buf_printf(out, "%*" PRIu64, NUMBER_WIDTH, rows[i]->keys);
         put_size(out, (double)rows[i]->bytes);
-        if (rows[i]->stored_bytes > 0) {
-            put_size(out, (double)rows[i]->stored_bytes);
-        } else {
-            buf_printf(out, "%*s", NUMBER_WIDTH, "?");
-        }
+        put_size(out, (double)rows[i]->stored_bytes);
         put_last_column(out, name.len > 0 ? buf_slice(&name) : SLICE_LIT("(all keys)"), columns,
                         ARRAY_LEN(names) * NUMBER_WIDTH);
         buf_deinit(&name);

@@ -357,28 +357,23 @@ static int newest_rev(struct bolt_cursor *c, int64_t *out)
 }
 
 /* Returns the number of bytes hashed. One of `gmac` and `sha` is NULL. */
-static size_t digest_add(struct gmac *gmac, struct sha256 *sha, const struct bolt_item *item)
+static size_t digest_add(struct gmac *gmac, const struct bolt_item *item)
 {
     uint8_t lengths[8];
     store_le32(lengths, (uint32_t)item->key.len);
     store_le32(lengths + 4, (uint32_t)item->value.len);
     const struct slice parts[] = {slice_make(lengths, sizeof(lengths)), item->key, item->value};
     for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
-        if (gmac != NULL) {
-            gmac_update(gmac, parts[i].data, parts[i].len);
-        } else {
-            sha256_update(sha, parts[i].data, parts[i].len);
-        }
+        gmac_update(gmac, parts[i].data, parts[i].len);
     }
     return sizeof(lengths) + item->key.len + item->value.len;
 }
 
 static int digest_chunk(struct bolt_cursor *c, struct backend_rev from, int64_t last_rev,
-                        int64_t compact_rev, bool uses_gmac, struct mvcc_digest *out)
+                        int64_t compact_rev, struct mvcc_digest *out)
 {
-    uint8_t key[BACKEND_TOMBSTONE_BYTES], sum[SHA256_BYTES];
-    struct gmac *gmac = uses_gmac ? gmac_create() : NULL;
-    struct sha256 *sha = uses_gmac ? NULL : sha256_create();
+    uint8_t key[BACKEND_TOMBSTONE_BYTES];
+    struct gmac *gmac = gmac_create();
     struct bolt_item item;
     size_t bytes = 0;
     int err = bolt_cursor_seek(c, slice_make(key, backend_rev_encode(from, key)), &item);
@@ -392,18 +387,13 @@ static int digest_chunk(struct bolt_cursor *c, struct backend_rev from, int64_t 
             out->next = (struct backend_rev){.main = rev.main, .sub = rev.sub};
             break;
         }
-        bytes += rev.is_tombstone && rev.main <= compact_rev ? 0 : digest_add(gmac, sha, &item);
+        bytes += rev.is_tombstone && rev.main <= compact_rev ? 0 : digest_add(gmac, &item);
     }
-    if (uses_gmac) {
-        out->hash = gmac_finish(gmac);
-    } else {
-        sha256_finish(sha, sum);
-        out->hash = load_le64(sum);
-    }
+    out->hash = gmac_finish(gmac);
     return err == ERR_END ? 0 : err;
 }
 
-int mvcc_digest_read(struct bolt_tx *tx, struct backend_rev from, int64_t last_rev, bool uses_gmac,
+int mvcc_digest_read(struct bolt_tx *tx, struct backend_rev from, int64_t last_rev,
                      struct mvcc_digest *out)
 {
     const unsigned flags = BOLT_READ_SCAN;
@@ -422,7 +412,7 @@ int mvcc_digest_read(struct bolt_tx *tx, struct backend_rev from, int64_t last_r
     }
     bolt_cursor_init(&c, tx, records, flags);
     err = newest_rev(&c, &d.rev);
-    err = err != 0 ? err : digest_chunk(&c, from, last_rev, compact_rev, uses_gmac, &d);
+    err = err != 0 ? err : digest_chunk(&c, from, last_rev, compact_rev, &d);
     bolt_cursor_release(&c);
     d.rev =
         d.rev > compact_rev ? d.rev : compact_rev; /* the newest record may have been a tombstone */

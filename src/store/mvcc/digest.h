@@ -26,11 +26,11 @@ struct mvcc_digest {
     struct backend_rev next; /* the start of the next chunk; main is 0 after the last one */
 };
 
-/* Hashes the chunk that starts at `from` and has no revision above `last_rev`. The hash is GMAC (base/hash.h), or else the
- * first 8 bytes of a SHA-256, which is all that 0.3.0 knows.
+/* Hashes the chunk that starts at `from` and has no revision above `last_rev`.
+ * The hash is GMAC (base/hash.h).
  *
  * Returns ERR_CORRUPT, ERR_MALFORMED or ERR_IO if it cannot be read. Thread: any that may block. */
 MUST_USE int mvcc_digest_read(struct bolt_tx *tx, struct backend_rev from, int64_t last_rev,
-                              bool uses_gmac, struct mvcc_digest *out);
+                              struct mvcc_digest *out);
 
 #endif
