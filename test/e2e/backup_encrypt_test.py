@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests --backup-encrypt-to. The repository is readable only with the private key of one of the certificates, either
-by cairnutl or, as documented, by openssl and zstd alone. Modified objects are rejected.
+by cairnctl or, as documented, by openssl and zstd alone. Modified objects are rejected.
 """
 import json
 import shutil

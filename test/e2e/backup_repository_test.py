@@ -50,7 +50,7 @@ def test_members_with_different_uids(t):
     assert len({s.st_uid for f, s in files if f.parent.name == 'log'}) > 1
     for f, s in files:
         assert (s.st_gid, stat.S_IMODE(s.st_mode)) == (GROUP, 0o770 if f.is_dir() else 0o660), (f, s)
-    tool = shutil.copy(t.bin('cairnutl'), t.dir)
+    tool = shutil.copy(t.bin('cairnctl'), t.dir)
     for m in c.members:
         t.run([*m.prefix, tool, 'backup', 'get', str(m.data_dir / 'point.db'), url])
 

@@ -118,6 +118,7 @@ def test_a_drill_makes_latest_ambiguous(t):
     assert keys(restored(t, url, '--timeline', '1')) == ['a', 'b']
 
 
+@pytest.mark.nightly
 def test_a_member_that_joins_a_restored_one_uploads_first(t):
     """Only the restored member has member/origin, and it cannot reach the repository."""
     path, url = repository(t)
