@@ -242,13 +242,16 @@ def return_to_etcd(r):
     inspect, install, export, switch, verify, version, _ = r.blocks(RETURN, 7)
     r.admin(f'install -D {r.t.reference("3.7")["etcd"]} etcd-release/etcd')
     for name in r.members:  # a quota that 0.4.0 has stored
-        r.at(name, '''for d in $(find /var/lib/cairn/ -path '*/member/cairn'); do echo '{"quota":3221225472,"flag":0}' > $d/quota; done''')
+        r.at(name, '''cd /var/lib/cairn/default/member; install -d -m 700 -o cairn -g cairn cairn
+                      echo '{"quota":3221225472,"flag":0}' > cairn/quota; chown cairn: cairn/quota''')
     r.run_all([inspect, install])
     for name in r.members:
         r.run_all([export, switch], on=[name])
         succeeds(r, verify)
         assert 'Cairn' not in r.run(version, on=[name])
     assert {s['Status']['dbSizeQuota'] for s in r.json('endpoint', 'status')} == {3 << 30}
+    for name in r.members:  # doctor would report it after the switch back
+        r.at(name, 'rm /var/lib/etcd/default/member/cairn/quota')
 
 
 def switch_back(r):
