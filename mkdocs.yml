@@ -116,7 +116,6 @@ nav:
       - reference/metrics.md
       - reference/exit-codes.md
       - reference/startup-decision.md
-      - reference/automatic-restore.md
       - reference/http-endpoints.md
       - reference/backup-format.md
       - reference/backup-failures.md

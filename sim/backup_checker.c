@@ -17,7 +17,6 @@
 
 #include "backup/uploader/agent_internal.h"
 #include "backup/recovery/fetch.h"
-#include "backup/recovery/restored_cluster.h"
 #include "schema/schema.h"
 #include "sim/bucket.h"
 #include "sim/run.h"
@@ -35,14 +34,7 @@ void backup_checker_open(struct run *r)
                                           .latency_min_ms = 1,
                                           .latency_max_ms = 500,
                                           .list_lag_ms = 3000};
-    if (r->bucket == NULL) {
-        r->bucket = sim_bucket_create(r->sim, r->o.seed);
-    }
-    if (r->o.has_disaster) { /* an earlier restore: clients may have seen its revisions */
-        char name[BACKUP_NAME_BYTES];
-        backup_reservation_name(DISASTER_EARLIER_TIMELINE_REV, name);
-        sim_bucket_add_empty(r->bucket, name);
-    }
+    r->bucket = sim_bucket_create(r->sim, r->o.seed);
     if (run_chance(r, 70)) {
         sim_bucket_faults_set(r->bucket, &bad);
     }

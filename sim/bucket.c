@@ -361,21 +361,6 @@ struct sim_bucket *sim_bucket_create(struct sim *s, uint64_t seed)
     return b;
 }
 
-struct sim_bucket *sim_bucket_inherit(struct sim *s, uint64_t seed, struct sim_bucket *from)
-{
-    struct sim_bucket *b = sim_bucket_create(s, seed);
-    b->clock_ms = sim_bucket_now_ms(from) + LATER_MS - sim_bucket_now_ms(b);
-    b->objects = from->objects;
-    b->count = from->count;
-    b->cap = from->cap;
-    from->objects = NULL;
-    from->count = from->cap = 0;
-    for (size_t i = 0; i < b->count; i++) {
-        b->objects[i].created_ns = 0;
-    }
-    return b;
-}
-
 void sim_bucket_add_empty(struct sim_bucket *b, const char *name)
 {
     struct rcbuf *nothing = rcbuf_from(SLICE_NULL);

@@ -38,9 +38,6 @@ struct sim_bucket;
 struct sim_bucket *sim_bucket_create(struct sim *s, uint64_t seed);
 /* Frees the bucket and its objects. */
 void sim_bucket_destroy(struct sim_bucket *b);
-/* Creates a bucket in world `s` and moves all objects of `from` into it. Its clock is one minute
- * ahead of the clock of `from`. */
-struct sim_bucket *sim_bucket_inherit(struct sim *s, uint64_t seed, struct sim_bucket *from);
 /* Adds an empty object, bypassing faults. The name must not exist. */
 void sim_bucket_add_empty(struct sim_bucket *b, const char *name);
 /* Replaces the fault settings. */

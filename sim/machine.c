@@ -130,11 +130,6 @@ static int open_member(void *process, struct buf *error)
 {
     struct sim_process *p = process;
     struct node_config *config = &p->config.node;
-    const struct env_wait wait = sim_task_wait(p->task);
-    uint64_t pause_ms = REPORTS(p, before_open) ? p->config.events->before_open(p->config.arg) : 0;
-    if (pause_ms > 0) {
-        wait.pause(wait.arg, pause_ms);
-    }
     if (!sim_process_is_alive(p)) {
         return ERR_CLOSED;
     }
@@ -210,22 +205,18 @@ static void process_run(void *process)
     const struct sim_process_config *c = &p->config;
     struct strv peer_urls = {0};
     strv_add(&peer_urls, slice_cstr(c->node.driver.advertise_peer_urls));
-    const struct startup_options o = {
-        .config = &p->config.node,
-        .peer_urls = &peer_urls,
-        .wait = sim_task_wait(p->task),
-        .restore = c->restore == NULL ? "" : c->restore,
-        .restore_from = c->restore_from == NULL ? "" : c->restore_from,
-        .replaced_list = c->replaced_list == NULL ? "" : c->replaced_list,
-        .without = c->without == NULL ? "" : c->without,
-        .key_file = "",
-        .repairs = c->repairs,
-        .open_member = open_member,
-        .open_standby = open_standby,
-        .is_canceled = is_canceled,
-        .is_bootstrap_requested = is_bootstrap_requested,
-        .store = p->restore_store,
-        .arg = p};
+    const struct startup_options o = {.config = &p->config.node,
+                                      .peer_urls = &peer_urls,
+                                      .wait = sim_task_wait(p->task),
+                                      .replaced_list =
+                                          c->replaced_list == NULL ? "" : c->replaced_list,
+                                      .repairs = c->repairs,
+                                      .open_member = open_member,
+                                      .open_standby = open_standby,
+                                      .is_canceled = is_canceled,
+                                      .is_bootstrap_requested = is_bootstrap_requested,
+                                      .store = p->restore_store,
+                                      .arg = p};
     p->err =
         c->command != NULL ? c->command(&o, &p->error) : startup_run(&o, &p->result, &p->error);
     strv_deinit(&peer_urls);

@@ -21,8 +21,6 @@ enum { SIM_PEER_PORT = 2380, SIM_CLIENT_PORT = 2379 };
 
 /* Callbacks, which receive config.arg. Each may be NULL. */
 struct sim_process_events {
-    /* The startup is about to open the member. Returns how long it must pause first, in ms. */
-    uint64_t (*before_open)(void *arg);
     void (*on_open)(void *arg);
     void (*on_ready)(void *arg);
     void (*on_fatal)(void *arg, int err, const char *text); /* the member then stops by itself */
@@ -39,8 +37,6 @@ struct sim_process_config {
     struct node_config node;           /* from sim_node_config */
     struct sim_bucket *bucket;         /* the member uploads to it */
     struct sim_bucket *restore_bucket; /* the startup reads it */
-    const char *restore, *without;     /* --restore, --restore-without */
-    const char *restore_from;          /* any URL; restore_bucket stands for it */
     const char *replaced_list;         /* --initial-cluster besides --join */
     const char *standby_of;
     bool repairs;           /* --repair */

@@ -14,7 +14,7 @@ if get_option('tests')
   machine_dep = declare_dependency(dependencies: machine_deps,
     link_with: static_library('cairn_machine', files('machine.c', 'task.c'), include_directories: inc, dependencies: machine_deps))
   simulator_sources = files('admin_request.c', 'auth_client.c', 'auth_model.c', 'snapshot_client.c', 'client.c', 'failover.c', 'faults.c', 'greedy_client.c', 'compat_version.c', 'main.c',
-    'model.c', 'op.c', 'op_auth.c', 'options.c', 'range_sort.c', 'db_checker.c', 'disk_rollback.c', 'authz.c', 'nospace_operator.c', 'quorum_loss.c', 'restore.c', 'disaster_recovery.c', 'corruption.c', 'run.c', 'scenario.c', 'backup_checker.c', 'backup_faults.c', 'slots.c', 'shutdown_checker.c',
+    'model.c', 'op.c', 'op_auth.c', 'options.c', 'range_sort.c', 'db_checker.c', 'disk_rollback.c', 'authz.c', 'nospace_operator.c', 'quorum_loss.c', 'restore.c', 'corruption.c', 'run.c', 'scenario.c', 'backup_checker.c', 'backup_faults.c', 'slots.c', 'shutdown_checker.c',
     'trace.c', 'state_checker.c', 'state_checker_auth.c', 'watch_client.c')
   simulator = executable('simulator', simulator_sources, include_directories: inc,
     dependencies: [machine_dep, restore_dep])

@@ -376,19 +376,6 @@ static bool grant(struct model *m, struct slice body)
     return true;
 }
 
-void model_end_leases(struct model *m)
-{
-    for (size_t i = 0; i < m->lease_count; i++) {
-        m->leases[i].is_alive = false;
-    }
-}
-
-void model_restore_lease(struct model *m, int64_t id, int64_t ttl_s)
-{
-    ARRAY_RESERVE(m->leases, m->lease_count, m->lease_cap, MIN_CAP);
-    m->leases[m->lease_count++] = (struct model_lease){.id = id, .ttl_s = ttl_s, .is_alive = true};
-}
-
 static bool revoke(struct model *m, struct slice body)
 {
     int64_t n[4];

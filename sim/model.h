@@ -49,11 +49,6 @@ void model_destroy(struct model *m);
 /* Carries the contents into a restored cluster whose log starts with `index` membership entries. A
  * nonzero `bump` acts as --bump-revision with --mark-compacted. */
 void model_restart(struct model *m, raft_index index, int64_t bump);
-/* Ends all leases without deleting keys. After a restore from a backup, call this and then
- * model_restore_lease for each restored lease. */
-void model_end_leases(struct model *m);
-/* Adds a live lease. */
-void model_restore_lease(struct model *m, int64_t id, int64_t ttl_s);
 /* Applies the next committed entry. Returns false if no correct member could have written it. */
 MUST_USE bool model_apply(struct model *m, const struct raft_entry *e);
 

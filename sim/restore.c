@@ -2,24 +2,19 @@
  *
  * Creates the run of a restored cluster after all members have lost their data.
  *
- * The cluster is restored from a snapshot, as `snapshot restore` does on each machine, or from the
- * backup repository (disaster_recovery.c). It then goes through a full run of its own. Clients must
- * see the state at the restore point, and all other checks apply as before.
- *
- * B4: after a restore from the repository, revisions are above all that any client saw and all that
- * the repository records.
+ * The cluster is restored from a snapshot, as `snapshot restore` does on each machine. It then goes
+ * through a full run of its own. Clients must see the state at the restore point, and all other
+ * checks apply as before.
  */
 #include <inttypes.h>
 
 #include "bolt/bolt.h"
 #include "backup/restore/restore.h"
 #include "schema/schema.h"
-#include "sim/bucket.h"
 #include "sim/disk.h"
 #include "sim/run.h"
 
 #define FILE_NAME "snapshot.db"
-#define MEMBER_FILE "d/member/snap/db"
 
 enum { BUMP = 1000000, FILE_MODE = 0600 };
 
@@ -91,61 +86,13 @@ static struct run *next_generation(const struct run *from, FILE *out)
     struct run_options o = from->o;
     o.generation++;
     o.saves_snapshots = false;
-    o.has_disaster = false;
     struct run *r = run_create(&o, out);
     r->trace_hash = from->trace_hash;
     return r;
 }
 
-/* ---- restore from the backup repository ---- */
-
-/* A backup records the deletion of a lease's keys but not the end of the lease, so the leases are
- * read from the restored database. */
-static void load_restored_leases(struct run *r)
-{
-    struct schema_boot boot;
-    if (!read_boot_state(sim_disk_env(r->disaster.disks[0]), MEMBER_FILE, &boot)) {
-        run_fail(r, "cannot read the database restored from the backup");
-    }
-    model_end_leases(r->model);
-    for (size_t i = 0; i < boot.lease_count; i++) {
-        model_restore_lease(r->model, boot.leases[i].id, boot.leases[i].ttl_s);
-    }
-    schema_boot_deinit(&boot);
-}
-
-static struct run *begin_from_backup(struct run *from, FILE *out)
-{
-    const struct run_disaster *v = &from->disaster;
-    struct run *r = next_generation(from, out);
-    raft_index index = model_index(from->model);
-    while (model_rev_at(from->model, index) > v->revision) {
-        index--;
-    }
-    for (unsigned i = 0; i < r->o.members; i++) {
-        r->disaster.disks[i] = sim_disk_clone(sim_host_disk(from->slots[i].host));
-    }
-    trace(r, "out of the store, revision %" PRId64 " of index %" PRIu64, v->revision, index);
-    replay_history(r, from, index);
-    int64_t newest = model_record_count(r->model) > 0 ? model_rev(r->model) : 0;
-    history_restart(r, v->bumped_revision - newest);
-    load_restored_leases(r);
-    if (v->bumped_revision <= from->acked_rev ||
-        v->bumped_revision <= DISASTER_EARLIER_TIMELINE_REV) {
-        run_fail(r, "B4: the restored cluster may reuse revisions: it starts at %" PRId64,
-                 v->bumped_revision);
-    }
-    r->bucket = sim_bucket_inherit(r->sim, r->o.seed, from->bucket);
-    return r;
-}
-
-/* ---- restore from a snapshot ---- */
-
 struct run *restore_begin(struct run *from, FILE *out)
 {
-    if (from->disaster.is_done) {
-        return begin_from_backup(from, out);
-    }
     if (!from->o.saves_snapshots || from->snapshot.len == 0) {
         return NULL;
     }
@@ -198,12 +145,7 @@ static void restore_snapshot_of(struct run_slot *s)
 
 void restore_member(struct run_slot *s)
 {
-    struct sim_disk **restored = &s->run->disaster.disks[s->index];
-    if (*restored != NULL) {
-        sim_host_disk_set(s->host, *restored);
-        *restored = NULL;
-        s->has_started = true;
-    } else if (s->run->snapshot.len > 0) {
+    if (s->run->snapshot.len > 0) {
         restore_snapshot_of(s);
     }
 }

@@ -383,9 +383,6 @@ bool run_execute(struct run *r)
     if (!r->is_failed && r->o.rolls_back_disks) {
         disk_rollback_one(r);
     }
-    if (!r->is_failed && r->o.has_disaster) {
-        disaster_recovery_run(r);
-    }
     if (!r->is_failed) {
         stop_cluster(r);
     }

@@ -155,8 +155,6 @@ struct run_options {
     /* at the end, members restart from older copies of their disks (disk_rollback.c) */
     bool rolls_back_disks;
     bool saves_snapshots; /* saves snapshots, and restores a new cluster from the last one */
-    /* at the end, all disks are lost and restored automatically; needs has_backup */
-    bool has_disaster;
     uint64_t disk_min_ns, disk_max_ns;
 };
 
@@ -314,14 +312,7 @@ struct run {
     struct buf snapshot; /* the last saved snapshot, or the one this run was restored from */
     raft_index snapshot_applied; /* the snapshot must include at least this index */
     int64_t bump;                /* --bump-revision of the restore */
-    struct run_disaster {        /* result of the automatic restore (disaster_recovery.c) */
-        bool is_done;
-        int64_t revision;        /* restored revision of the old cluster */
-        int64_t bumped_revision; /* the new cluster's revisions are above this */
-        /* restored disks, owned by the new run until it starts */
-        struct sim_disk *disks[RUN_SLOTS_MAX];
-    } disaster;
-    bool is_quiet; /* clients send no new requests */
+    bool is_quiet;               /* clients send no new requests */
 
     struct env_timer fault_timer;
     struct env_timer supervisor_timer;
@@ -584,15 +575,8 @@ struct run_snapshot_client *snapshot_client_start(struct run *r);
 /* Frees the client. Accepts NULL. */
 void snapshot_client_free(struct run_snapshot_client *b);
 
-/* ---- disaster_recovery.c ---- */
-/* Destroys all disks and lets the machines restore from the backup. Sets disaster.is_done if every
- * machine became a member of the restored cluster. */
-void disaster_recovery_run(struct run *r);
-/* A revision that an earlier restore, unrelated to this run, has reserved in the repository. */
-#define DISASTER_EARLIER_TIMELINE_REV INT64_C(2500000000)
-
 /* ---- restore.c ---- */
-/* Creates the run of a new cluster, restored from the snapshot or backup of `from`. Returns NULL if
+/* Creates the run of a new cluster, restored from the snapshot of `from`. Returns NULL if
  * there is nothing to restore. The caller owns the new run. */
 struct run *restore_begin(struct run *from, FILE *trace);
 /* Gives the slot its restored data directory. Does nothing in a run that was not restored. */

@@ -439,14 +439,6 @@ static void wiped(struct run_options *o)
     o->weights[OP_GET] = 5;
 }
 
-static void disaster_recovery(struct run_options *o)
-{
-    backed_up(o);
-    o->has_disaster = true;
-    o->duration_ms /= 2;
-    o->weights[OP_AUTH] = 1;
-}
-
 static void snapshot_restore_with_auth(struct run_options *o)
 {
     auth(o);
@@ -624,8 +616,6 @@ static const struct scenario scenarios[] = {
      BIT(FAULT_MEMBERSHIP) | CRASHES, 3, wiped},
     {"wipes-and-corruption", "the same, while other members have corrupt files",
      BIT(FAULT_MEMBERSHIP) | BIT(FAULT_CORRUPTION) | BIT(FAULT_ISOLATE), 5, wiped},
-    {"disaster-recovery", "disaster-recovery.md: automatic restore, and only then",
-     CRASHES | BIT(FAULT_TRANSFER), 3, disaster_recovery},
     {"disk-rollback", "architecture.md, Failure handling: a disk is rolled back", CRASHES, 3,
      rolled_back},
     {"disk-errors", "architecture.md, Failure handling: a failed sync is never retried",

@@ -17,6 +17,7 @@
  * - T3: No two machines run the same member, and no member stops unless it was replaced.
  * - T4: A new cluster starts above every revision that was served before.
  * - T5: A restore deletes no old data (checked at its end).
+ * - T6: Empty machines wait for a command (checked at the end of an accident).
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -37,11 +38,12 @@
 enum { SIZE = 3, MACHINES = 2 * SIZE, ACCIDENTS = 2, LIST_BYTES = 256, KEY_BYTES = 32 };
 enum {
     COMMANDS_MAX = 80,
+    SOURCE_LATEST = 2, /* see command_start */
     POLL_MS = 100,
     UPLOAD_MS = 10000,
-    STAGED_MS = 8000,    /* enough to stage a restore, too short to pass the barrier */
+    MOUNT_MS = 16000,
     ACCIDENT_MS = 60000, /* enough to complete a restore or a join */
-    SETTLE_MS = 900000,  /* includes the longest pause after a failed restore */
+    SETTLE_MS = 900000,  /* includes the longest pause after a failed bootstrap */
 };
 
 struct machine {
@@ -62,8 +64,8 @@ struct machine {
 
     /* Its settings. */
     char name[8], list[LIST_BYTES];
-    struct sim_bucket *backup_to, *restore_from;
-    const char *restore, *replaced_list;
+    struct sim_bucket *backup_to;
+    const char *replaced_list;
 };
 
 struct cluster {
@@ -73,7 +75,7 @@ struct cluster {
     size_t size;
     struct sim_bucket *bucket;
     unsigned written, backed_up; /* numbers of the newest keys */
-    bool wants_bootstrap;
+    bool wants_bootstrap, cannot_upload;
     uint64_t served_id; /* the cluster that has served last, and its highest revision */
     int64_t served_revision;
 };
@@ -156,8 +158,6 @@ static void settings_reset(struct cluster *c)
             list_add(m, c->machines[i].name, &c->machines[i]);
         }
         m->backup_to = c->bucket;
-        m->restore = "latest";
-        m->restore_from = NULL;
         m->replaced_list = NULL;
     }
 }
@@ -238,11 +238,8 @@ static struct sim_process_config config_of(struct machine *m)
                                          .wal_segment_bytes = 65536,
                                          .page_cache_bytes = 1 << 20};
     struct sim_process_config c = {.node = sim_node_config(driver),
-                                   .bucket = m->backup_to,
-                                   .restore_bucket =
-                                       m->restore_from != NULL ? m->restore_from : m->backup_to,
-                                   .restore = m->restore,
-                                   .restore_from = m->restore_from != NULL ? "source" : NULL,
+                                   .bucket = m->cluster->cannot_upload ? NULL : m->backup_to,
+                                   .restore_bucket = m->backup_to,
                                    .replaced_list = m->replaced_list,
                                    .events = &events,
                                    .arg = m};
@@ -360,7 +357,7 @@ static void supervise(struct machine *m)
 static void machine_poll(struct machine *m)
 {
     const struct cluster *other = m->cluster == &w.production ? &w.staging : &w.production;
-    if (w.restores) {
+    if (w.restores || m->command != NULL) {
         supervise(m);
     }
     if (sim_process_is_ready(m->process)) {
@@ -450,166 +447,6 @@ static void restart_with_correct_settings(struct cluster *c)
     each(c, start_soon);
 }
 
-/* ---- accidents ---- */
-
-/* Staging has production's names and repository. Both clusters are lost, and staging returns first. */
-static void copied_backup(void)
-{
-    each(&w.production, wipe);
-    each(&w.staging, wipe);
-    char prefix = w.staging.prefix;
-    w.staging.prefix = w.production.prefix;
-    settings_reset(&w.staging);
-    w.staging.prefix = prefix;
-    for (size_t i = 0; i < SIZE; i++) {
-        w.staging.machines[i].backup_to = w.production.bucket;
-    }
-    each(&w.staging, start_soon);
-    endure();
-    restart_with_correct_settings(&w.staging);
-    each(&w.production, start_soon);
-}
-
-/* The lists of the empty staging machines have one address of production. */
-static void copied_address(void)
-{
-    struct machine *s = w.staging.machines, *p = &w.production.machines[draw(SIZE)];
-    each(&w.staging, wipe);
-    for (size_t i = 0; i < SIZE - 1; i++) {
-        s[i].list[0] = '\0';
-        for (size_t k = 0; k < SIZE; k++) {
-            list_add(&s[i], s[k].name, k < SIZE - 1 ? &s[k] : p);
-        }
-        start_soon(&s[i]);
-    }
-    endure();
-    restart_with_correct_settings(&w.staging);
-}
-
-/* A retired member of production is set up for staging, but keeps its old --join. */
-static void stale_list(void)
-{
-    struct machine *m = &w.staging.machines[0];
-    wipe(m);
-    (void)snprintf(m->name, sizeof(m->name), "m4");
-    memcpy(m->list, w.production.machines[0].list, LIST_BYTES);
-    list_add(m, m->name, m);
-    if (draw(3) == 0) {
-        m->replaced_list = w.staging.machines[1].list;
-    } else {
-        m->restore_from = w.production.bucket;
-        sim_bucket_down_set(w.production.bucket, draw(2) == 0);
-    }
-    start_soon(m);
-    endure();
-    sim_bucket_down_set(w.production.bucket, false);
-    restart_with_correct_settings(&w.staging);
-}
-
-/* One machine gets a copy of another's disk, or the two swap their disks. */
-static void wrong_disk(void)
-{
-    size_t first = draw(SIZE);
-    struct machine *a = &w.production.machines[first],
-                   *b = &w.production.machines[(first + 1) % SIZE];
-    struct sim_disk *of_a = disk_copy(a), *of_b = disk_copy(b);
-    bool is_swap = draw(2) == 0;
-    sim_host_disk_set(b->host, sim_disk_clone(of_a));
-    if (is_swap) {
-        sim_host_disk_set(a->host, sim_disk_clone(of_b));
-    }
-    start_soon(a);
-    start_soon(b);
-    endure();
-    if (sim_process_core(b->process) != NULL) {
-        fail("T3: %s runs the member of %s", b->peer_url, a->peer_url);
-    }
-    wipe(b);
-    if (is_swap) {
-        stop(a);
-        sim_host_disk_set(a->host, sim_disk_clone(of_a));
-        sim_host_disk_set(b->host, sim_disk_clone(of_b));
-        start_soon(a);
-    }
-    start_soon(b);
-    sim_disk_destroy(of_a);
-    sim_disk_destroy(of_b);
-}
-
-/* Restarts production on `disks`, and leaves the previous disks in that array. */
-static void disks_exchange(struct sim_disk *disks[SIZE])
-{
-    for (size_t i = 0; i < SIZE; i++) {
-        struct machine *m = &w.production.machines[i];
-        struct sim_disk *previous = disk_copy(m);
-        sim_host_disk_set(m->host, disks[i]);
-        disks[i] = previous;
-        start_soon(m);
-    }
-}
-
-/* The volumes are mounted after a restore was staged below them. Much later, and with
- * --restore=refuse or not, they are late again. */
-static void late_mounts(void)
-{
-    struct sim_disk *other[SIZE] = {sim_disk_create(), sim_disk_create(), sim_disk_create()};
-    bool refuses = draw(4) != 0;
-    disks_exchange(other);
-    run_for(STAGED_MS);
-    disks_exchange(other);
-    settle_and_back_up(&w.production);
-    disks_exchange(other);
-    for (size_t i = 0; i < SIZE; i++) {
-        w.production.machines[i].restore = refuses ? "refuse" : "latest";
-    }
-    endure();
-    if (refuses) { /* otherwise the newest backup was restored, as requested */
-        disks_exchange(other);
-    }
-    for (size_t i = 0; i < SIZE; i++) {
-        sim_disk_destroy(other[i]);
-    }
-    restart_with_correct_settings(&w.production);
-}
-
-/* One volume is missing for a while. If its member was replaced meanwhile, it is wiped. */
-static void late_mount(void)
-{
-    struct machine *m = &w.production.machines[draw(SIZE)];
-    struct sim_disk *volume = disk_copy(m);
-    wipe(m);
-    start_soon(m);
-    run_for(draw(STAGED_MS * 2));
-    stop(m);
-    sim_host_disk_set(m->host, volume);
-    m->may_be_removed = true;
-    start_soon(m);
-    endure();
-    if (m->process != NULL && sim_process_has_ended(m->process)) {
-        wipe(m);
-        start_soon(m);
-    }
-    m->may_be_removed = false;
-}
-
-/* Production grows from one member while its repository is away. After a power cut, that member
- * returns first, and empty. */
-static void growth_without_backup(void)
-{
-    struct cluster *c = &w.production;
-    sim_bucket_down_set(c->bucket, true);
-    c->size = SIZE;
-    restart_with_correct_settings(c);
-    settle(c);
-    each(c, stop);
-    sim_bucket_down_set(c->bucket, false);
-    wipe(&c->machines[0]);
-    start_soon(&c->machines[0]);
-    endure();
-    start_soon(&c->machines[1]);
-    start_soon(&c->machines[2]);
-}
-
 /* ---- cairnctl restore ---- */
 
 static struct machine *machine_of(void *process)
@@ -665,6 +502,7 @@ static void command_start(struct machine *m, enum verb verb, uint64_t source, co
     m->has_succeeded = false;
     m->options =
         (struct manual_restore_options){.wait_ms = draw(ACCIDENT_MS / 2),
+                                        .without = without,
                                         .start = on_start,
                                         .source = sources[source],
                                         .path = "",
@@ -676,7 +514,6 @@ static void command_start(struct machine *m, enum verb verb, uint64_t source, co
                                         .drops_leases = draw(4) == 0,
                                         .confirm = on_question};
     c.command = command_run;
-    c.without = without;
     m->command = sim_process_start(&w.processes, m->host, &c);
 }
 
@@ -694,7 +531,7 @@ static void rejoin(struct machine *m, const struct machine *to)
 {
     if (m->command == NULL) {
         m->rejoin_id = marker_of(to) != 0 ? marker_of(to) : m->cluster->served_id;
-        command_start(m, REJOIN, 0, NULL);
+        command_start(m, REJOIN, 0, "");
     }
 }
 
@@ -704,11 +541,11 @@ static void administer_at_random(bool wipes)
     struct sim_disk *disk = sim_host_disk(m->host);
     uint64_t kind = draw(20);
     if (kind < 5) {
-        command_start(m, RESTORE, draw(4), NULL);
+        command_start(m, RESTORE, draw(4), "");
     } else if (kind < 14) {
         rejoin(m, &w.machines[draw(SIZE)]);
     } else if (kind < 16) {
-        command_start(m, CANCEL, 0, NULL);
+        command_start(m, CANCEL, 0, "");
     } else if (kind < 19) {
         sim_disk_power_cut_after(disk, sim_disk_op_count(disk) + draw(draw(2) == 0 ? 20 : 150));
     } else if (wipes) {
@@ -720,7 +557,7 @@ static void administer_at_random(bool wipes)
 
 static void cancel(struct machine *m)
 {
-    command_start(m, CANCEL, 0, NULL);
+    command_start(m, CANCEL, 0, "");
 }
 
 static void command_await(struct machine *m)
@@ -749,7 +586,7 @@ static void restore_as_documented(unsigned lost_key)
         const struct membership *list = core == NULL ? NULL : core_members(core);
         excludes &= list == NULL || membership_voter_count(list) == list->count ||
                     now_ms() < end_ms - SETTLE_MS / 2;
-        command_start(m, RESTORE, source, excludes ? third->name : NULL);
+        command_start(m, RESTORE, source, excludes ? third->name : "");
         if (marker_of(m) != 0) {
             rejoin(excludes || draw(2) == 0 ? second : third, m);
         }
@@ -829,6 +666,186 @@ static void restores(void)
     sim_disk_destroy(saved);
 }
 
+/* ---- accidents ---- */
+
+static void waiting_check(struct machine *m)
+{
+    if (sim_process_core(m->process) != NULL) {
+        fail("T6: %s runs a member that no command has created", m->peer_url);
+    }
+}
+
+/* Follows the advice that the empty machines print. */
+static void restore_latest(struct cluster *c)
+{
+    struct machine *m = &c->machines[draw(SIZE)];
+    uint64_t end_ms = now_ms() + SETTLE_MS;
+    restart_with_correct_settings(c);
+    for (; sim_process_core(m->process) == NULL; run_for(1000)) {
+        if (now_ms() >= end_ms) {
+            fail("liveness: the restore on %s does not succeed", m->name);
+        }
+        command_start(m, RESTORE, SOURCE_LATEST, "");
+    }
+    command_await(m);
+}
+
+/* The first restored cluster uploads nothing, so only its reservation shows that it has existed. */
+static void lost_twice(void)
+{
+    struct cluster *c = &w.production;
+    each(c, wipe);
+    c->cannot_upload = true;
+    restore_latest(c);
+    settle(c);
+    each(c, wipe);
+    c->cannot_upload = false;
+    restore_latest(c);
+}
+
+/* Staging has production's names and repository. Both clusters are lost, and staging returns first. */
+static void copied_backup(void)
+{
+    each(&w.production, wipe);
+    each(&w.staging, wipe);
+    char prefix = w.staging.prefix;
+    w.staging.prefix = w.production.prefix;
+    settings_reset(&w.staging);
+    w.staging.prefix = prefix;
+    for (size_t i = 0; i < SIZE; i++) {
+        w.staging.machines[i].backup_to = w.production.bucket;
+    }
+    each(&w.staging, start_soon);
+    endure();
+    each(&w.staging, waiting_check);
+    restore_latest(&w.staging);
+    restore_latest(&w.production);
+}
+
+/* The lists of the empty staging machines have one address of production. */
+static void copied_address(void)
+{
+    struct machine *s = w.staging.machines, *p = &w.production.machines[draw(SIZE)];
+    each(&w.staging, wipe);
+    for (size_t i = 0; i < SIZE - 1; i++) {
+        s[i].list[0] = '\0';
+        for (size_t k = 0; k < SIZE; k++) {
+            list_add(&s[i], s[k].name, k < SIZE - 1 ? &s[k] : p);
+        }
+        start_soon(&s[i]);
+    }
+    endure();
+    restore_latest(&w.staging);
+}
+
+/* A retired member of production is set up for staging, but keeps its old --join. */
+static void stale_list(void)
+{
+    struct machine *m = &w.staging.machines[0];
+    wipe(m);
+    (void)snprintf(m->name, sizeof(m->name), "m4");
+    memcpy(m->list, w.production.machines[0].list, LIST_BYTES);
+    list_add(m, m->name, m);
+    m->replaced_list = w.staging.machines[1].list;
+    start_soon(m);
+    endure();
+    restart_with_correct_settings(&w.staging);
+}
+
+/* One machine gets a copy of another's disk, or the two swap their disks. */
+static void wrong_disk(void)
+{
+    size_t first = draw(SIZE);
+    struct machine *a = &w.production.machines[first],
+                   *b = &w.production.machines[(first + 1) % SIZE];
+    struct sim_disk *of_a = disk_copy(a), *of_b = disk_copy(b);
+    bool is_swap = draw(2) == 0;
+    sim_host_disk_set(b->host, sim_disk_clone(of_a));
+    if (is_swap) {
+        sim_host_disk_set(a->host, sim_disk_clone(of_b));
+    }
+    start_soon(a);
+    start_soon(b);
+    endure();
+    if (sim_process_core(b->process) != NULL) {
+        fail("T3: %s runs the member of %s", b->peer_url, a->peer_url);
+    }
+    wipe(b);
+    if (is_swap) {
+        stop(a);
+        sim_host_disk_set(a->host, sim_disk_clone(of_a));
+        sim_host_disk_set(b->host, sim_disk_clone(of_b));
+        start_soon(a);
+    }
+    start_soon(b);
+    sim_disk_destroy(of_a);
+    sim_disk_destroy(of_b);
+}
+
+/* Restarts production on `disks`, and leaves the previous disks in that array. */
+static void disks_exchange(struct sim_disk *disks[SIZE])
+{
+    for (size_t i = 0; i < SIZE; i++) {
+        struct machine *m = &w.production.machines[i];
+        struct sim_disk *previous = disk_copy(m);
+        sim_host_disk_set(m->host, disks[i]);
+        disks[i] = previous;
+        start_soon(m);
+    }
+}
+
+/* All machines boot without their volumes. */
+static void late_mounts(void)
+{
+    struct sim_disk *other[SIZE] = {sim_disk_create(), sim_disk_create(), sim_disk_create()};
+    disks_exchange(other);
+    endure();
+    each(&w.production, waiting_check);
+    disks_exchange(other);
+    for (size_t i = 0; i < SIZE; i++) {
+        sim_disk_destroy(other[i]);
+    }
+    restart_with_correct_settings(&w.production);
+}
+
+/* One volume is missing for a while. If its member was replaced meanwhile, it is wiped. */
+static void late_mount(void)
+{
+    struct machine *m = &w.production.machines[draw(SIZE)];
+    struct sim_disk *volume = disk_copy(m);
+    wipe(m);
+    start_soon(m);
+    run_for(draw(MOUNT_MS));
+    stop(m);
+    sim_host_disk_set(m->host, volume);
+    m->may_be_removed = true;
+    start_soon(m);
+    endure();
+    if (m->process != NULL && sim_process_has_ended(m->process)) {
+        wipe(m);
+        start_soon(m);
+    }
+    m->may_be_removed = false;
+}
+
+/* Production grows from one member while its repository is away. After a power cut, that member
+ * returns first, and empty. */
+static void growth_without_backup(void)
+{
+    struct cluster *c = &w.production;
+    sim_bucket_down_set(c->bucket, true);
+    c->size = SIZE;
+    restart_with_correct_settings(c);
+    settle(c);
+    each(c, stop);
+    sim_bucket_down_set(c->bucket, false);
+    wipe(&c->machines[0]);
+    start_soon(&c->machines[0]);
+    endure();
+    start_soon(&c->machines[1]);
+    start_soon(&c->machines[2]);
+}
+
 /* ---- a run ---- */
 
 static void cluster_create(struct cluster *c)
@@ -865,7 +882,8 @@ static void run_seed(void)
         void (*run)(void);
     } accidents[] = {{"copied backup", copied_backup}, {"copied address", copied_address},
                      {"stale list", stale_list},       {"wrong disk", wrong_disk},
-                     {"late mounts", late_mounts},     {"late mount", late_mount}};
+                     {"late mounts", late_mounts},     {"late mount", late_mount},
+                     {"lost twice", lost_twice}};
     w.sim = sim_create(w.seed);
     sim_order_set(w.sim, SIM_ORDER_SEED);
     prng_init(&w.prng, w.seed);

@@ -5,7 +5,7 @@ usage: tools/cluster.py [--build build] [--dir cluster.etcd] [--bin DIR]
 
 Certificates, data and logs are kept in --dir and reused by the next start. The client ports are 2379, 22379 and
 32379; the peer ports are 2380, 22380 and 32380. ETCD_* and ETCDCTL_* environment variables are ignored, except those
-for backup and restore:
+for the backup:
 
     ETCD_BACKUP_TO=file:///tmp/backup make cluster
 """
@@ -24,7 +24,7 @@ WAIT_S = 60
 # Users often export the variables that this script prints, and the programs reject a setting that is given both as a
 # variable and as a flag.
 ENV = {k: v for k, v in os.environ.items()
-       if not k.startswith(('ETCD_', 'ETCDCTL_')) or k.startswith(('ETCD_BACKUP_', 'ETCD_RESTORE'))}
+       if not k.startswith(('ETCD_', 'ETCDCTL_')) or k.startswith('ETCD_BACKUP_')}
 
 
 def port_in_use():
@@ -100,12 +100,12 @@ def stop(processes):
 
 
 def create_backup_directory():
-    """Creates the directory of a file:// backup repository, unless a restore needs an existing one.
+    """Creates the directory of a file:// backup repository.
 
     Members never create it, because a missing directory usually means a missing mount.
     """
     url = ENV.get('CAIRN_BACKUP_TO') or ENV.get('ETCD_BACKUP_TO', '')
-    if url.startswith('file:///') and (ENV.get('CAIRN_RESTORE') or ENV.get('ETCD_RESTORE', 'none')) == 'none':
+    if url.startswith('file:///'):
         try:
             pathlib.Path(url[len('file://'):]).mkdir(mode=0o700, parents=True, exist_ok=True)
         except OSError as e:

@@ -25,7 +25,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 EXPOSED = {
     'auth_token', 'backup_status', 'cost_grpc', 'cost_http1', 'cost_http2', 'cost_proxy', 'gateway_json', 'grpc_frame', 'hpack',
     'hpack_diff', 'http1', 'http2_diff', 'http2_server', 'join', 'member_json', 'peer_body', 'peer_message', 'peer_message_stream',
-    'peer_msgapp_stream', 'peer_port', 'peer_probe', 'proxy_namespace', 'raft_confchange', 'restore_barrier', 'tls_cert', 'tls_feed',
+    'peer_msgapp_stream', 'peer_port', 'peer_probe', 'proxy_namespace', 'raft_confchange', 'machine_status', 'tls_cert', 'tls_feed',
     'traceparent', 'watch_req', 'websocket', 'wire_pb', 'wire_raft_request', 'wire_txn',
 }
 EXPOSED_WEIGHT = 4  # times the duration of another target

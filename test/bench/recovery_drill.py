@@ -5,11 +5,11 @@
     make drill ARGS="--runs 50 --jobs 10"
 
 Three members over TLS back up to a directory while a client writes. All members are killed and their data is
-deleted. They restart in random order with only ETCD_RESTORE=latest, the last one --late seconds after the others.
+deleted. They restart, and one of them runs `cairnctl restore --to latest`.
 
 A run fails unless all members hold the same history, all but the newest writes are present, a resumed watch is
-canceled as compacted, and a member with its old disk is rejected. The timings are only printed;
-test/e2e/auto_restore_test.py has the regression tests.
+canceled as compacted, and a member with its old disk does not serve. The timings are only printed;
+test/e2e/restore_guard_test.py has the regression tests.
 """
 import argparse
 import concurrent.futures
@@ -25,7 +25,8 @@ HERE = pathlib.Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent / 'lib'))
 from backups import Writer, newest, wait_for_revision
 from cairn_test import HANG_S, Test
-from cluster import Cluster
+from join import JoinCluster
+from shell_restore import Command, lose_all
 
 VALUE_BYTES, BATCH = 1024, 12  # one batch fits in an HTTP/2 frame
 UPLOAD_HANG_S = 1800  # a first base backup of several GiB is slow
@@ -35,11 +36,11 @@ def fill(c, mib):
     """Writes `mib` MiB of 1 KiB values under /registry/."""
     count = mib * 1024
     load = c.t.build / 'test' / 'bench' / 'cairn_load'
-    s = str(c.certs)
+    s = str(c.dir)
     subprocess.run([str(load), '--endpoints', f'127.0.0.1:{c.leader().client_port}', '--op', 'fill', '--count',
                     str(-(-count // BATCH)), '--batch', str(BATCH), '--keys', str(count), '--value', str(VALUE_BYTES), '--streams', '3',
-                    '--prefix', '/registry/', '--cacert', s + '/ca.crt',
-                    '--cert', s + '/client.crt', '--key', s + '/client.key'], check=True, stdout=subprocess.DEVNULL)
+                    '--prefix', '/registry/', '--cacert', s + '/member/ca.crt',
+                    '--cert', s + '/admin.pem', '--key', s + '/admin.pem'], check=True, stdout=subprocess.DEVNULL)
 
 
 def wait_for_upload(t, url, rev):
@@ -68,22 +69,15 @@ def destroy_cluster(c, old):
     return at
 
 
-def restore_cluster(c, late_s):
-    """Restarts the members. Returns the seconds from the start of the last one until a read succeeds."""
-    order = random.sample(c.members, len(c.members))
-    for m in order:
-        m.env = {'ETCD_RESTORE': 'latest'}
-    for m in order[:-1]:
-        m.start()
-        time.sleep(random.random())
-    time.sleep(late_s)
-    order[-1].start()
+def restore_cluster(c):
+    """Restarts the machines and restores. Returns the seconds from the command until a read succeeds."""
+    restore = Command(random.choice(lose_all(c).members), 'restore', '--yes', '--to=latest')
     begin = time.monotonic()
     while c.ctl('get', 'x', ok=False)[2] != 0:
         assert time.monotonic() < begin + UPLOAD_HANG_S, [m.log()[-2000:] for m in c.members]
         time.sleep(0.1)
     took = time.monotonic() - begin
-    c.wait()
+    assert restore.process.wait(UPLOAD_HANG_S) == 0, restore.details()
     return took
 
 
@@ -106,15 +100,16 @@ def drill(t, args):
     """Runs one drill. Returns (seconds of acknowledged writes lost, seconds until the cluster served)."""
     url = f'file://{t.dir}/store'
     (t.dir / 'store').mkdir()
-    c = Cluster(t, is_tls=True, args=['--quota-backend-bytes', str(8 << 30)])
-    c.start()
+    c = lose_all(JoinCluster(t, args=['--quota-backend-bytes', str(8 << 30)]))
+    c.ctl('bootstrap')
     if args.mib > 0:
         fill(c, args.mib)
     for m in c.members:  # enable the backup on a cluster that already has data
         m.stop()
-    c.args += ['--backup-to', url]
+    c.args += [f'--backup-to={url}']
     c.start()
     w = Writer(c.leader(), pause_s=0.002)
+    w.connect = w.member.connect
     w.start()
     while len(w.acked) < 100:
         time.sleep(0.05)
@@ -127,7 +122,7 @@ def drill(t, args):
     rev = newest(t, url)[0][0]
     missing = [a for a in w.acked if a[1] > rev]
     lost = at - missing[0][2] if missing else 0
-    took = restore_cluster(c, args.late)
+    took = restore_cluster(c)
     check_guarantees(c, w, rev, t.dir / 'old')
     return lost, took
 
@@ -139,7 +134,7 @@ def run_once(t, i, args):
         lost, took = drill(part, args)
     finally:
         part.close(False)
-    print(f'run {i + 1}: the oldest lost write was {lost:.2f} s old; served {took:.1f} s after the last start', flush=True)
+    print(f'run {i + 1}: the oldest lost write was {lost:.2f} s old; served {took:.1f} s after the command', flush=True)
     return lost, took
 
 
@@ -149,7 +144,6 @@ def main():
     ap.add_argument('--runs', type=int, default=3)
     ap.add_argument('--jobs', type=int, default=1, help='clusters to run in parallel')
     ap.add_argument('--mib', type=int, default=0, help='MiB of values to load under /registry/ first')
-    ap.add_argument('--late', type=float, default=60, help='seconds by which the last member starts after the others')
     args = ap.parse_args()
     t = Test((HERE.parent.parent / args.build).resolve(), 'drill')
     try:

@@ -144,6 +144,8 @@ def test_values_take_effect(t):
                          ('global.defaultStorageClass=fast', 'storageClassName: "fast"'), ('persistence.storageClass=-', 'storageClassName: ""'),
                          ('podSecurityContext.seccompProfile.type=Localhost', 'type: Localhost')]:
         assert text in template(t, '--set', values)
+    assert 'cairn-bootstrap' in template(t, '--set', 'backup.restore=refuse')
+    assert not re.search('RESTORE|cairn-bootstrap', template(t, '--set', 'backup.to=s3://b,backup.restore=latest'))
     assert 'COMPACTION' not in template(t, '--set', 'autoCompactionRetention=')
 
 
@@ -217,7 +219,10 @@ def test_disasters(t):
     r.sh('kubectl exec cairn-0 -- cairnctl backup wait; helm uninstall cairn --wait')
     assert 'belongs to a larger cluster' in r.sh('helm install cairn contrib/helm/cairn -f values.yaml --set replicas=1', ok=False)
     r.sh('kubectl delete pvc --all')
-    r.sh(blocks('Install')[1])
+    assert 'backup.restore was removed' in r.sh('helm install cairn contrib/helm/cairn -f values.yaml --set backup.restore=latest')
+    for i in range(3):
+        r.wait_for_log(f'cairn-{i}', 'cairnctl restore --to latest')
+    r.restore(blocks('Recover')[3])
     r.check('new installation from the backup', 3, has_load=False)
 
     r.lose_volumes(1, 2)
@@ -230,7 +235,7 @@ def test_disasters(t):
 
     # A new generation gives every pod an empty directory.
     r.set(storage={'generation': 2})
-    r.sh(f'kubectl exec cairn-0 -- cairnctl backup wait; {UPGRADE} --set backup.restore=refuse; kubectl delete pod {MEMBER_PODS} --wait=false')
+    r.sh(f'kubectl exec cairn-0 -- cairnctl backup wait; {UPGRADE}; kubectl delete pod {MEMBER_PODS} --wait=false')
     for i in range(3):
         r.wait_for_log(f'cairn-{i}', 'contains a backup up to')
     assert_no_member_responds(r, f'{UPGRADE} --set replicas=1', 'upgrade')

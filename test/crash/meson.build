@@ -32,7 +32,7 @@ foreach group : ['inside', 'outside', 'cut']
 endforeach
 
 startup_crash = executable('startup_crash', 'startup_crash.c', include_directories: inc, dependencies: machine_dep)
-foreach group : ['create', 'bootstrap', 'restore', 'seed', 'lost-data-disk', 'removed']
+foreach group : ['create', 'bootstrap', 'seed', 'lost-data-disk', 'removed']
   test('crash-startup-' + group, startup_crash, args: group, suite: 'crash', timeout: 300)
 endforeach
 

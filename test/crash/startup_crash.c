@@ -2,9 +2,9 @@
  *
  * Crash test of the startup. One start is killed, loses power or gets an I/O error at each of its
  * disk operations. The next start must end as an undisturbed one does: serving, and with the
- * backup's key if and only if it restores.
+ * source's key if and only if it is a standby.
  *
- * Usage: startup_crash create | bootstrap | restore | seed | lost-data-disk | removed
+ * Usage: startup_crash create | bootstrap | seed | lost-data-disk | removed
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,7 +19,7 @@
 #include "sim/machine.h"
 #include "wal/wal.h"
 
-enum { START_MS = 120000, UPLOAD_MS = 15000, PUTS = 12 };
+enum { START_MS = 120000, WRITE_MS = 15000, PUTS = 12 };
 enum fault { KILL, POWER_CUT, IO_ERROR, FAULTS };
 
 static const char *scenario;
@@ -87,8 +87,7 @@ static struct sim_process_config config_of(const struct world *w)
 static void start(struct world *w)
 {
     struct sim_process_config c = config_of(w);
-    c.node.has_join_list = c.node.driver.is_existing_cluster = is("bootstrap") || is("removed");
-    c.restore = is("restore") || is("lost-data-disk") || is("removed") ? "latest" : NULL;
+    c.node.has_join_list = c.node.driver.is_existing_cluster = !is("create") && !is("seed");
     c.standby_of = is("seed") ? "http://source:2379" : NULL;
     w->process = sim_process_start(&w->processes, w->host, &c);
     run(w, has_settled, START_MS);
@@ -106,13 +105,12 @@ static void on_reply(struct core_request *r)
     ensure(r->err == 0);
 }
 
-/* Starts a member on w->host, and lets it back up the key. */
-static void backup_make(struct world *w)
+/* Starts a member on w->host, and writes the key. */
+static void member_make(struct world *w)
 {
     static struct core_proposal proposals[PUTS];
     struct sim_process_config c = config_of(w);
     struct buf body = BUF_INIT;
-    c.bucket = w->bucket;
     w->process = sim_process_start(&w->processes, w->host, &c);
     run(w, has_settled, START_MS);
     wire_put_req_encode(&body, &put);
@@ -123,7 +121,7 @@ static void backup_make(struct world *w)
         p->body = buf_slice(&body);
         driver_submit(w->process->parts->driver, &p->req);
     }
-    run(w, NULL, UPLOAD_MS);
+    run(w, NULL, WRITE_MS);
     buf_deinit(&body);
 }
 
@@ -151,12 +149,12 @@ static bool has_kept_wal(const struct world *w)
 static bool try_fault(const char *wal_dir, enum fault fault, uint64_t op)
 {
     struct world w = {.sim = sim_create(op), .wal_dir = wal_dir}, source = {0};
-    bool expects_key = !is("create") && !is("bootstrap");
+    bool has_old_member = !is("create") && !is("bootstrap");
     prng_init(&w.prng, op);
     w.bucket = sim_bucket_create(w.sim, op);
     w.host = sim_host_add(w.sim, is("seed") ? "source" : "m1");
-    if (expects_key) {
-        backup_make(&w);
+    if (has_old_member) {
+        member_make(&w);
     }
     if (is("seed")) {
         source = w;
@@ -164,10 +162,9 @@ static bool try_fault(const char *wal_dir, enum fault fault, uint64_t op)
     } else if (is("removed")) {
         crash(&w, true);
         removal_mark(&w);
-    } else if (expects_key) {
+    } else if (has_old_member) {
         crash(&w, true);
         directory_lose(&w, "d");
-        directory_lose(&w, is("restore") ? "w" : "d");
     }
     struct sim_disk *disk = sim_host_disk(w.host);
     uint64_t at = sim_disk_op_count(disk) + op;
@@ -183,7 +180,7 @@ static bool try_fault(const char *wal_dir, enum fault fault, uint64_t op)
     start(&w);
     /* With this much slack, a put grows the store only if its key does not exist. */
     if (!sim_process_is_ready(w.process) || has_kept_wal(&w) != is("removed") ||
-        mvcc_put_grows(core_store(sim_process_core(w.process)), &put, INT32_MAX) == expects_key) {
+        mvcc_put_grows(core_store(sim_process_core(w.process)), &put, INT32_MAX) == is("seed")) {
         (void)printf("%s, --wal-dir=%s, fault %d at operation %llu: %s\n", scenario, wal_dir, fault,
                      (unsigned long long)op,
                      sim_process_is_ready(w.process) ? "wrong data" : buf_cstr(&w.process->error));
@@ -203,8 +200,7 @@ static bool try_fault(const char *wal_dir, enum fault fault, uint64_t op)
 int main(int argc, char **argv)
 {
     scenario = argc == 2 ? argv[1] : "";
-    ensure(is("create") || is("bootstrap") || is("restore") || is("seed") || is("lost-data-disk") ||
-           is("removed"));
+    ensure(is("create") || is("bootstrap") || is("seed") || is("lost-data-disk") || is("removed"));
     log_level_set(LOG_FATAL);
     uint64_t count = 0;
     for (int is_separate = is("lost-data-disk"); is_separate <= !is("seed"); is_separate++) {

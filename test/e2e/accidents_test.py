@@ -47,8 +47,8 @@ def test_added_machine_with_old_settings(t, has_backup):
         c.ctl('backup', 'wait', members=[m1])
     follow_advice(c, m2.failed_start(), 'member add')
     c.ctl('put', 'b', '2', members=[m1])  # the advice has not cost the quorum
-    for program, env in ('cairn', {'CAIRN_RESTORE': 'none'}), ('etcd', {}), ('cairn', {}):
-        m2.binary, m2.env = str(t.bin(program)), env
+    for program in 'etcd', 'cairn':
+        m2.binary = str(t.bin(program))
         log = m2.failed_start()
         assert 'has added this machine' in log and not (m2.data_dir / 'member').exists(), log[-3000:]
     m2.initial = ('existing', re.search(r'ETCD_INITIAL_CLUSTER=([^"\s]+)', log)[1])

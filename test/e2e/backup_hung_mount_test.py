@@ -33,8 +33,7 @@ def test_a_hung_repository_does_not_block_the_member(t):
     fd = mount_hung_file_system(mount_point)
     try:
         s = t.server(args=['--backup-to', f'file://{mount_point}', '--backup-interval', '1s'])
-        s.env = {'ETCD_RESTORE': 'none'}  # only the first start checks the repository
-        s.start()
+        s.create_without_backup().start()
         for i in range(10):
             s.ctl('put', f'k{i % 3}', 'v' * 1000)
         # Uncached reads, hashes and snapshots run on worker threads, which the repository must not block.

@@ -116,9 +116,8 @@ def test_shutdown_uploads_the_last_writes(t):
 def test_missing_repository(t):
     s = t.server(args=['--backup-to', f'file://{t.dir}/missing', '--backup-interval', '1s'])
     s.start(wait=False)  # on the first start, the member cannot tell whether a backup exists
-    assert s.process.wait(HANG_S) == 1 and 'CAIRN_RESTORE=none' in s.log(), s.log()
-    s.env = {'ETCD_RESTORE': 'none'}
-    s.start()
+    assert s.process.wait(HANG_S) == 1 and 'repository cannot be read' in s.log(), s.log()
+    s.create_without_backup().start()
     s.ctl('put', 'a', '1')
     s.wait_for_log('cannot use the backup repository')
     assert f'{t.dir}/missing' in s.log(), s.log()[-2000:]

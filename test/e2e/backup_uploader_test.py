@@ -141,8 +141,7 @@ def test_status_without_a_backup(t):
     assert rc == 1 and 'without --backup-to' in err, (err, rc)
     s.stop()
     s = t.server(name='missing', args=['--backup-to', f'file://{t.dir}/missing', '--backup-interval', '1s'])
-    s.env = {'ETCD_RESTORE': 'none'}  # on the first start, the member cannot tell whether a backup exists
-    s.start()
+    s.create_without_backup().start()
     await_backup_problems(s.ctl, 'no-access')
     out, err, rc = s.ctl('backup', 'status', ok=False)
     assert rc == 1 and 'newest revision unknown; `cairnctl backup ls URL`' in out, (out, err, rc)

@@ -8,6 +8,7 @@ import pytest
 from cairn_test import HANG_S, free_port, until
 from join import JoinCluster, JoinMember
 from pki import pki
+from shell_restore import lose_all, restore_lost
 
 
 def start_all(c):
@@ -31,7 +32,7 @@ def assert_all_wait(c, text):
 def with_backup(t):
     """Returns a running cluster whose backup has the key a."""
     (t.dir / 'repository').mkdir()
-    c = JoinCluster(t, args=[f'--backup-to=file://{t.dir}/repository', '--backup-interval=1s', '--restore=latest'])
+    c = JoinCluster(t, args=[f'--backup-to=file://{t.dir}/repository', '--backup-interval=1s'])
     start_all(c).ctl('bootstrap')
     c.ctl('put', 'a', '1')
     c.ctl('backup', 'wait', f'--backup-auth-key-file={c.dir}/backup-auth.key')
@@ -158,39 +159,21 @@ def test_repository_that_was_just_mounted_prevents_a_new_cluster(t):
     repository.mkdir()
     assert_all_wait(start_all(c), 'run `cairnctl bootstrap`')
     (t.dir / 'mount').rename(repository)
-    c.ctl('bootstrap', ok=False)
-    assert c.wait().ctl('get', 'a', '--print-value-only')[0] == '1\n'
+    assert 'repository is not empty' in c.ctl('bootstrap', ok=False)[1]
+    assert_all_wait(c, 'contains a backup')
 
 
-@pytest.mark.parametrize('flag', ['--restore=5', '--restore=2:latest', '--restore-from=file://{}/other'])
+@pytest.mark.parametrize('flag', ['--restore=5', '--restore=latest', '--restore-from=file://{}/other'])
 def test_requested_restore_prevents_a_new_cluster(t, flag):
     for name in ('repository', 'other'):
         (t.dir / name).mkdir()
     c = start_all(JoinCluster(t, size=1, args=[f'--backup-to=file://{t.dir}/repository', flag.format(t.dir)]))
     c.members[0].wait_for_reason('no member responds')
-    assert 'is requested, but that repository is empty' in c.ctl('bootstrap', '--wait=2s', ok=False)[1]
+    assert 'is set to restore a backup' in c.ctl('bootstrap', ok=False)[1]
 
 
 @pytest.mark.nightly
-def test_same_settings_restore_a_lost_cluster(t):
-    c = with_backup(t)
-    first = cluster_id(c)
-    for m in c.members:
-        m.wipe()
-    c.args[-1] = '--restore=refuse'
-    assert_all_wait(start_all(c), 'set CAIRN_RESTORE=latest on every machine')
-    _, error, rc = c.ctl('bootstrap', ok=False)
-    assert rc == 1 and 'repository is not empty. To restore its backup' in error, error
-
-    for m in c.members:
-        m.wipe()
-    c.args[-1] = '--restore=latest'
-    start_all(c).ctl('bootstrap')  # as from a repeated installation: it waits for the restore
-    assert cluster_id(c) != first and c.ctl('get', 'a', '--print-value-only')[0] == '1\n'
-
-
-@pytest.mark.nightly
-def test_restore_is_abandoned_when_the_cluster_returns(t):
+def test_empty_machine_joins_when_the_cluster_returns(t):
     c = with_backup(t)
     before = c.listed()
     m1, m2, m3 = c.members
@@ -198,7 +181,7 @@ def test_restore_is_abandoned_when_the_cluster_returns(t):
     for m in c.members:
         m.kill()
     m3.wipe().start()
-    until('m3 has restored the backup', lambda: 'restored data is ready' in m3.log())
+    m3.wait_for_reason('contains a backup')
     m1.start()
     m2.start()
     c.wait_replaced(m3, before)
@@ -208,47 +191,14 @@ def test_restore_is_abandoned_when_the_cluster_returns(t):
 @pytest.mark.nightly
 def test_machine_that_is_not_in_the_backup_joins_afterward(t):
     c = with_backup(t)
-    for m in c.members:
-        m.wipe()
     c.members += [JoinMember(c, 'm4'), JoinMember(c, 'm5')]
-    start_all(c)
-    for m in c.members[3:]:
-        c.wait_replaced(m, {})
+    restore_lost(lose_all(c))
     assert c.members[4].ctl('get', 'a', '--print-value-only')[0] == '1\n'
 
 
-@pytest.mark.nightly
-def test_list_without_a_running_member_joins_through_the_backup(t):
-    """The cluster has grown since the machine's list was written."""
-    c = with_backup(t)
-    before = c.listed()
-    m = c.members[0]
-    m.join = m.entry
-    c.wait_replaced(m.wipe().start(), before)
-    assert m.log().count('restored from the backup') == 1
-
-
-@pytest.mark.nightly
-@pytest.mark.parametrize('has_join', [True, False])
-def test_volume_that_returns_during_a_restore_is_used(t, has_join):
-    c = with_backup(t)
-    m1, m2, m3 = c.members
-    c.ctl('put', 'b', '2')
-    for m in c.members:
-        m.kill()
-        m.has_join = has_join
-    (m1.data_dir / 'member').rename(t.dir / 'unmounted')
-    m1.start()
-    until('m1 has restored the backup', lambda: 'restored data is ready' in m1.log())
-    (t.dir / 'unmounted').rename(m1.data_dir / 'member')
-    until('m1 uses its data', lambda: "the member's data has appeared" in m1.log())
-    c.wait([m1, m2.start()])
-    assert m1.ctl('get', 'b', '--print-value-only')[0] == '2\n' and not (m1.data_dir / 'member.new').exists()
-
-
-def test_wal_that_returns_during_a_restore_is_not_overwritten(t):
+def test_wal_that_returns_counts_as_data(t):
     (t.dir / 'repository').mkdir()
-    c = JoinCluster(t, size=1, args=[f'--backup-to=file://{t.dir}/repository', '--backup-interval=1s', '--restore=latest',
+    c = JoinCluster(t, size=1, args=[f'--backup-to=file://{t.dir}/repository', '--backup-interval=1s',
                                      f'--wal-dir={t.dir}/wal'])
     m = start_all(c).members[0]
     c.ctl('bootstrap')
@@ -257,7 +207,6 @@ def test_wal_that_returns_during_a_restore_is_not_overwritten(t):
     m.wipe()
     (t.dir / 'wal').rename(t.dir / 'unmounted')
     m.start()
-    until('the backup is restored', lambda: 'restored data is ready' in m.log())
+    m.wait_for_reason('contains a backup')
     (t.dir / 'unmounted').rename(t.dir / 'wal')
     until('the WAL is found', lambda: "the member's data has appeared" in m.log())
-    assert 'restore completed' not in m.log()

@@ -31,7 +31,9 @@ def start(t, certs, *args):
     """Returns a member and the URL of its metrics."""
     url = f'http://127.0.0.1:{free_port()}'
     s = TlsServer(t, certs, '--listen-metrics-urls', url, *args)
-    s.env = {'CAIRN_RESTORE': 'none', 'AWS_ACCESS_KEY_ID': 'a', 'AWS_SECRET_ACCESS_KEY': 'b'}
+    s.env = {'AWS_ACCESS_KEY_ID': 'a', 'AWS_SECRET_ACCESS_KEY': 'b'}
+    if any(str(a).startswith('--backup-to') for a in args):
+        s.create_without_backup()
     return s.start(), f'{url}/metrics'
 
 

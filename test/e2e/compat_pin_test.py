@@ -11,10 +11,10 @@ import subprocess
 import pytest
 
 import image
-from backups import fast_cluster, wait_for_revision
 from cairn_test import HANG_S, free_port, until
-from cluster import Cluster, Member, lose
+from cluster import Cluster, Member
 from process_faults import failpoint_request
+from shell_restore import lose_all, refused, with_backup
 from version_pin import VARIABLE, check_built_in_pin, files, pinned, versions, wait_for_versions, with_file
 
 CHOICES = '3.5|3.6|3.7'
@@ -208,29 +208,12 @@ def test_restored_directory_starts_with_the_same_pin(t, source):
             assert new.ctl('get', 'a')[0] == 'a\n1\n'
 
 
-def test_automatic_restore_checks_the_pin_first(t):
-    c, url = fast_cluster(t)
-    m1, m2, m3 = c.start().members
+def test_cairnctl_restore_checks_the_pin_first(t):
+    c = with_backup(t, 1)
     wait_for_versions(c.members, '3.7', '3.7')
-    wait_for_revision(t, url, c.json('put', 'a', '1')['header']['revision'])
-    lose(c.members)
-    repository = t.dir / url.removeprefix('file://')
-
-    def backup_files():
-        return {path: checksum for path, (_, checksum) in files(repository).items() if checksum}
-    before = backup_files()
-    message = 'pinned to 3.6, but the backup has version 3.7'
-    m1.env = {'CAIRN_RESTORE': 'latest', VARIABLE: '3.6'}
-    assert message in m1.failed_start()
-    assert not m1.data_dir.exists() and before and backup_files() == before
-
-    m1.env[VARIABLE] = '3.7'
-    m1.start().wait_for_log('waiting for the other members')
-    m1.kill()
-    staged = files(m1.data_dir)
-    m1.env[VARIABLE] = '3.6'
-    assert message in m1.failed_start()
-    assert files(m1.data_dir) == staged and backup_files() == before
+    c.ctl('backup', 'wait')
+    c.members[0].env[VARIABLE] = '3.6'
+    refused(lose_all(c).members[0], 'pinned to 3.6, but the backup has version 3.7', '--yes', '--to=latest')
 
 
 OLD_SETTINGS = {'enable-v2': 'false', 'proxy': 'off', 'v2-deprecation': 'not-yet', 'discovery-fallback': 'proxy', 'discovery': '',

@@ -193,7 +193,7 @@ def test_memory_limit(t):
 
 
 def test_backup_problem(t):
-    s = t.server(args=['--backup-to', f'file://{t.dir}/missing', '--backup-interval', '1s', '--restore=none']).start()
+    s = t.server(args=['--backup-to', f'file://{t.dir}/missing', '--backup-interval', '1s']).create_without_backup().start()
     expect_condition(s, 'backup_problem')
 
 

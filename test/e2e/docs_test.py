@@ -135,7 +135,7 @@ def test_http_endpoints_match_the_handler_tables():
     client = {path for path in client if path.rstrip('/') not in client - {path}}  # /livez/ belongs to /livez
     assert client == paths('Client and metrics ports'), client ^ paths('Client and metrics ports')
     peer = in_source(r'(?:\.prefix = |SLICE_LIT\(|_PATH )"(/[^"]+)"', 'member/peer/endpoints.c', 'member/peer/endpoints.h',
-                     'member/peer/internal.h', 'member/membership/barrier_status.h')
+                     'member/peer/internal.h', 'member/membership/machine_status.h')
     peer |= in_source(r'\.prefix = "(/[^"]+)"', 'member/peer/handlers.c', 'member/startup/handlers.c')
     peer -= {'/cairn/'} | client - {'/version'}
     assert peer == paths('Peer port'), peer ^ paths('Peer port')

@@ -7,11 +7,11 @@ import tarfile
 
 import pytest
 
-from backups import fast_cluster
 from cairn_test import ROOT, free_port, until
 from cluster import Cluster, Member, lose
 from conditions import DOCTOR_PAGE, SLOW_MACHINE, TABLE, await_findings, doctor_entries, expect_condition
 from process_faults import clock_ahead, failpoint_request
+from shell_restore import REJOIN, Command, bootstrapped
 from tls_server import Certs, TlsServer
 
 
@@ -194,8 +194,7 @@ def test_time_and_certificates(t):
 
 def test_failing_backup(t):
     s = t.server(args=['--backup-to', f'file://{t.dir}/missing', '--backup-interval', '1s'])
-    s.env = {'ETCD_RESTORE': 'none'}
-    s.start()
+    s.create_without_backup().start()
     s.ctl('put', 'a', '1')
     await_findings(s.ctl, 'no-access')
     out, _, rc = s.ctl('doctor', ok=False)
@@ -259,13 +258,10 @@ def test_different_member_lists(t):
 
 @pytest.mark.nightly
 def test_restore_in_progress(t):
-    c, _ = fast_cluster(t, is_tls=True)
-    c.start().ctl('backup', 'wait')
-    lose(c.members)
+    c = bootstrapped(t)
     m1 = c.members[0]
-    m1.env = {'CAIRN_RESTORE': 'latest'}
-    m1.start()
-    m1.wait_for_log('RESTORE_WITHOUT')
+    Command(m1, 'restore', '--yes', 'snapshot.db').expect(REJOIN)
+    m1.wait_for_log('waits for the restore')
     for args in ([], ['--user=root:secret']):
         rc, found, report = doctor(c, *args, members=[m1])
         assert (rc, found) == (2, {('restore', ''): 'critical'}), report

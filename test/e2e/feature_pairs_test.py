@@ -7,16 +7,16 @@ import pytest
 from backups import key_pair
 from cairn_test import read_existing, until
 from join import JoinCluster, JoinMember, Writers
+from shell_restore import lose_all, restore_lost
 
 SECRET = 'the-password-of-everything'
 
 
 def encrypted_backup(t):
-    """Returns the flags of members that keep an encrypted backup, and may restore it."""
-    cert, key = key_pair(t, 'backup', ['rsa:2048'])
+    """Returns the flags of members that keep an encrypted backup."""
+    cert, _ = key_pair(t, 'backup', ['rsa:2048'])
     (t.dir / 'repository').mkdir()
-    return [f'--backup-to=file://{t.dir}/repository', '--backup-interval=1s', f'--backup-encrypt-to={cert}',
-            f'--restore-key-file={key}', '--bcrypt-cost=4']
+    return [f'--backup-to=file://{t.dir}/repository', '--backup-interval=1s', f'--backup-encrypt-to={cert}', '--bcrypt-cost=4']
 
 
 def bootstrap_with_users(c):
@@ -41,13 +41,11 @@ def assert_has_data_and_users(c):
 
 
 def lose_and_restore(c):
-    """Deletes the data of all members, which then restore the backup by themselves."""
+    """Deletes the data of all members, and restores the backup."""
     backup(c, 'wait')
     revision = c.json('get', 'secret')['header']['revision']
-    for m in c.members:
-        m.wipe()
-        m.args.append('--restore=latest')
-    assert c.start().json('get', 'secret')['header']['revision'] > revision
+    restore_lost(lose_all(c), '--to=latest', '--backup-key=backup.key')
+    assert c.wait().json('get', 'secret')['header']['revision'] > revision
     assert_has_data_and_users(c)
 
 
@@ -83,7 +81,7 @@ def test_restored_cluster_replaces_a_member_and_is_restored_again(t, pin):
 
 @pytest.mark.nightly
 def test_upgrade_and_rollback_under_load(t):
-    """A member also replaces itself while the versions are mixed, in each direction. The previous release restores the backup."""
+    """A member also replaces itself while the versions are mixed, in each direction. The previous release runs the restored cluster."""
     c = JoinCluster(t, args=encrypted_backup(t))
     previous, current = str(t.previous_release()), str(t.bin('cairn'))
     for m in c.members:

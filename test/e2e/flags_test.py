@@ -111,8 +111,8 @@ def test_single_port_warning_is_only_for_etcd(t):
 
 
 def test_old_flag_names_log_a_warning(t):
-    log = t.server(args=['--backup-keep=all', '--backup-plain-peers', '--restore=ask']).start().log()
-    for new in ('--backup-retention', '--peer-allow-insecure-extensions', '--restore=refuse'):
+    log = t.server(args=['--backup-keep=all', '--backup-plain-peers']).start().log()
+    for new in ('--backup-retention', '--peer-allow-insecure-extensions'):
         assert f'is deprecated; use {new} instead' in log, log
     expect_flag_error(t, ['--backup-keep=all', '--backup-retention=7d'],
                       '--backup-retention=7d conflicts with --backup-keep=all, which is its deprecated name; remove '

@@ -82,15 +82,10 @@ def test_changed_address_fails_readiness_until_it_is_recorded(t):
 
 
 def test_contradictory_settings(t):
-    (t.dir / 'repository').mkdir()
-    c = bootstrapped(t, size=1, args=[f'--backup-to=file://{t.dir}/repository', '--backup-interval=1s'])
-    c.ctl('backup', 'wait', f'--backup-auth-key-file={c.dir}/backup-auth.key')
+    c = bootstrapped(t, size=1)
     m1, retired, other = c.members[0], JoinMember(c, 'm2'), JoinMember(c, 'm3')
     before = c.listed()
     retired.join = c.join_list([m1, retired, other])
-    retired.args = [f'--restore-from=file://{t.dir}/repository', f'--backup-to=file://{t.dir}/clone']
-    (t.dir / 'clone').mkdir()
-    assert 'leads to the cluster that it backs up' in refusal(retired)
     m1.args = retired.args = ['--initial-cluster=m2=https://10.0.0.2:2380']
     assert 'its two member lists differ' in refusal(retired)
     m1.stop()

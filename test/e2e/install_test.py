@@ -51,7 +51,7 @@ def test_seven_commands(t):
     for name in r.members:
         r.at(name, 'systemctl start --no-block cairn')
     for name in r.members:
-        until(f'{name} waits', lambda: 'set CAIRN_RESTORE=latest' in r.at(name, 'systemctl show -P StatusText cairn')[0])
+        until(f'{name} waits', lambda: 'cairnctl restore --to latest' in r.at(name, 'systemctl show -P StatusText cairn')[0])
     cluster = ','.join(f'm{i}=https://10.0.0.{i}:2380' for i in (1, 2, 3))
     for i in (1, 2, 3):
         r.at(f'm{i}', f'etcdctl snapshot restore snapshot.db --name m{i} --initial-cluster {cluster} --initial-cluster-token t '
@@ -77,7 +77,10 @@ def test_restore_on_new_machines(t):
     install_all()
     r.admin('cairnctl put /registry/one 1; cairnctl backup wait')
     r.lose(*r.members)
-    install_all()
+    for name in r.members:
+        _, error, rc = r.at(name, command, ok=False)
+        assert rc != 0 and '--restore was removed' in error and 'is not empty' in error, error
+    r.restore('cairnctl restore --to latest', ())
     assert r.admin('cairnctl get /registry/one --print-value-only')[0] == '1\n'
 
 
@@ -103,7 +106,6 @@ def test_bad_input_changes_nothing(t):
     refused(f'{JOIN} --pki=pki --backup-to=file:///mnt/prod', 'not a mount point')
     refused(f'{JOIN} --pki=pki --backup-to=file:///srv/empty/prod', 'not a mount point')  # /srv is one
     refused(f'{JOIN} --pki=pki --backup-to=file:///tmp/prod', 'cannot access /tmp')
-    refused(f'{JOIN} --pki=pki --restore=latest', '--restore requires --backup-to')
     assert 'Run it as root' in r.at('m1', f'setpriv --reuid=nobody cairnctl install {JOIN} --pki=pki', ok=False)[1]
 
     # The service was tried with its defaults.

@@ -282,10 +282,6 @@ def test_backup_key_and_restart_with_another_address_and_clock(t):
     get = [str(t.bin('cairnctl')), 'backup', 'get', 'copy.db', f'file://{t.dir}/backup']
     assert 'authentication key' in t.run(get, ok=False)[1]
     t.run(get, env={'CAIRN_BACKUP_AUTH_KEY_FILE': str(c.dir / 'backup-auth.key')})
-    shutil.rmtree(m.data_dir)
-    c.args.append('--restore=latest')
-    assert c.start().ctl('get', 'a')[0] == 'a\n1\n'
-    m.stop()
     # The certificates have expired by the member's clock. The new ones must be valid by the client's clock too.
     m.env, m.client_host, c.args = clock_ahead(t, 10 * DAY_S), '127.0.0.2', ['--pki-extra-hosts=etcd.example.,fd00::1']
     c.start()
@@ -340,16 +336,12 @@ def test_waiting_member_renews_and_does_not_block_a_restore(t):
     assert not m.data_dir.exists() or not list(m.data_dir.iterdir())
     restore()
     shutil.rmtree(m.data_dir)
-    c.members.append(PkiMember(c, 'm2'))  # never starts
-    c.args += ['--restore=latest', '--pki-cert-validity=10s']
-    m.start()
-    until('the member waits', lambda: 'waiting to start' in m.log())
+    m.args = [f'--join=m1={m.peer_host}:{m.peer_port}', '--pki-cert-validity=10s']
+    m.start().wait_for_log('contains a backup')
     serial = served(m)['serialNumber']
     until('a renewal', lambda: served(m)['serialNumber'] != serial)
     m.kill()
-    shutil.rmtree(m.data_dir)  # it holds the staged automatic restore
     restore()
-    c.members.pop()
     assert c.start().ctl('get', 'a')[0] == 'a\n1\n'
     assert [p.name for p in m.data_dir.iterdir()] == ['member']
 

@@ -200,8 +200,8 @@ def test_regret_and_lost_coordinator(t):
     r.lose(*r.members)
     r.admin('rm -r backups/prod/0004-*')
     for name in r.members:
-        r.at(name, 'echo CAIRN_RESTORE=latest >> /etc/default/cairn; systemctl start --no-block cairn')
-    until('the automatic restore waits', lambda: 'has reserved revision 6000000000' in r.site['m2'].log())
+        r.at(name, 'systemctl start --no-block cairn')
+    until('m2 waits', lambda: 'contains a backup' in r.site['m2'].log())
     r.restore('cairnctl restore snapshot.db', ())
     assert value(r) == 'old' and r.revision() == 8_000_000_000
 

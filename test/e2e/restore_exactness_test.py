@@ -89,10 +89,10 @@ def test_a_late_mount_does_not_mix_two_clusters(t):
 @pytest.mark.nightly
 def test_two_running_clusters_with_one_id(t):
     _, url = repository(t)
-    a, b = (server(t, url, '--restore=none', '--initial-advertise-peer-urls', 'http://127.0.0.1:1', '--initial-cluster', 'default=http://127.0.0.1:1',
+    a, b = (server(t, url, '--initial-advertise-peer-urls', 'http://127.0.0.1:1', '--initial-cluster', 'default=http://127.0.0.1:1',
                    data_dir=t.dir / name) for name in 'ab')
     put(a.start(), 'a1')
-    b.start().ctl('put', 'b1', 'value')
+    b.create_without_backup().start().ctl('put', 'b1', 'value')
     b.ctl('put', 'b2', 'value')
     status_shows(b, 'unrelated')
     put(a, 'a2')

@@ -13,19 +13,8 @@ from bolt_file import db
 from cairn_test import HANG_S, Skip, free_port, until
 from conditions import await_findings
 from join import JoinCluster
-from shell_restore import REJOIN, Command, bootstrapped, value
+from shell_restore import REJOIN, Command, bootstrapped, refused, value, with_backup
 from tiny_s3 import KEYS, TinyS3
-
-
-def with_backup(t, size=3, **variables):
-    c = bootstrapped(t, size, CAIRN_BACKUP_TO=repository(t)[1], CAIRN_BACKUP_INTERVAL='1s', **variables)
-    c.ctl('backup', 'wait')
-    return c
-
-
-def refused(m, text, *args, **options):
-    out = Command(m, 'restore', *args, **options).wait(1)
-    assert text in out and not list(m.data_dir.glob('restore.[mnp]*')), out
 
 
 def on_own_disk(m, size_mib):

@@ -245,7 +245,6 @@ def test_refusals_change_nothing(t):
     refused('certificate', f'--standby-cacert={source.certs}/peer-ca.crt')
     refused('connection refused', f'--standby-of=https://127.0.0.1:{free_port()}')
     refused('remove --wal-dir', f'--wal-dir={t.dir}/wal')
-    refused('remove --restore', '--restore=latest')
     refused('a URL contains credentials', '--standby-of=https://root:secret@127.0.0.1:1')
     assert 'secret' not in ''.join(path.read_text() for path in t.dir.glob('standby-*.log'))
 

@@ -8,7 +8,6 @@ import time
 
 import cluster
 import reference
-from backups import fast_cluster, wait_for_revision
 from cairn_test import HANG_S, until
 from cluster import Cluster
 from control_plane import ApiServer, Informers, apiserver_program
@@ -39,19 +38,6 @@ def run_scenario(t, c, save, restore_cluster):
         w.end()
     assert_caches_match_store(c, informers)
     assert c.json('get', 'x')['header']['revision'] > 10 ** 9
-
-
-def test_informers_recover_after_automatic_restore(t):
-    apiserver_program(t)
-    c, url = fast_cluster(t, is_tls=True)
-    c.start()
-
-    def restore_cluster():
-        for m in c.members:
-            m.env = {'ETCD_RESTORE': 'latest'}
-            m.start()
-        c.wait()
-    run_scenario(t, c, lambda: wait_for_revision(t, url, c.json('get', 'x')['header']['revision']), restore_cluster)
 
 
 def test_informers_recover_after_snapshot_restore(t):

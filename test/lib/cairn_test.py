@@ -153,6 +153,14 @@ class Server:
         self.t.processes.append(self.process)
         return self.wait_ready() if wait else self
 
+    def create_without_backup(self):
+        """Creates the cluster and stops it. A first start would refuse a repository that is unreadable or not empty."""
+        self.args.append('--backup-to=')
+        self.start().stop()
+        self.args.pop()
+        self.log_path.write_text('')
+        return self
+
     def failed_start(self):
         """Starts the server, which must exit with status 1. Returns the log of that start."""
         self.log_path.write_text('')

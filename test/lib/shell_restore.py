@@ -3,6 +3,7 @@ import re
 import subprocess
 import time
 
+from backups import repository
 from cairn_test import HANG_S, environment, until
 from join import JoinCluster
 
@@ -37,6 +38,8 @@ class Command:
         settings = {'ETCD_NAME': m.name, 'ETCD_DATA_DIR': str(m.data_dir), 'CAIRN_JOIN': m.join or m.cluster.join_list(),
                     'CAIRN_PKI_DIR': str(m.pki_dir), 'ETCD_LISTEN_CLIENT_URLS': m.url, 'ETCDCTL_ENDPOINTS': m.url,
                     'PATH': '/nonexistent'}  # it must not find this machine's systemd
+        for name, setting in re.findall(r'--(backup-[\w-]+|compatibility-version)=(\S+)', ' '.join([*m.cluster.args, *m.args])):
+            settings['CAIRN_' + name.upper().replace('-', '_')] = setting
         with open(self.path, 'w') as out, open(stdin) as source:
             self.process = subprocess.Popen([t.bin('cairnctl'), *map(str, args)], stdin=source, stdout=out, stderr=out, cwd=t.dir,
                                             env=environment(settings, m.env, variables))
@@ -69,3 +72,30 @@ class Command:
         for m in members:
             Command(m, 'rejoin', self.expect(REJOIN)[1]).wait()
         return self
+
+
+def with_backup(t, size=3, **variables):
+    c = bootstrapped(t, size, CAIRN_BACKUP_TO=repository(t)[1], CAIRN_BACKUP_INTERVAL='1s', **variables)
+    c.ctl('backup', 'wait')
+    return c
+
+
+def refused(m, text, *args, **options):
+    out = Command(m, 'restore', *args, **options).wait(1)
+    assert text in out and not list(m.data_dir.glob('restore.[mnp]*')), out
+
+
+def lose_all(c):
+    """Deletes all data, and starts the empty machines."""
+    for m in c.members:
+        m.wipe()
+    for m in c.members:
+        m.start()
+    for m in c.members:
+        m.wait_for_reason('no member responds')
+    return c
+
+
+def restore_lost(c, *args):
+    """Restores a cluster whose machines are all empty, by default to the newest recovery point. Returns the output."""
+    return Command(c.members[0], 'restore', '--yes', *(args or ['--to=latest'])).wait()

@@ -41,7 +41,6 @@ storage:
 backup:
   to: "" # such as s3://bucket/prod?region=eu-central-1
   credentialsSecret: "" # a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Not needed with an IAM role.
-  restore: latest # what happens when all volumes are empty: latest restores the backup, and refuse waits
 
 # How much history to keep. Set it to "" if a client compacts, as kube-apiserver does, or if settingsSecret sets it.
 autoCompactionRetention: 1h

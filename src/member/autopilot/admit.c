@@ -18,7 +18,7 @@
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "core/conditions.h"
-#include "membership/barrier_status.h"
+#include "membership/machine_status.h"
 
 enum { PROBE_TIMEOUT_MS = 2000 };
 
@@ -201,8 +201,8 @@ static void decide(struct autopilot *a)
 
 static bool is_caller(const struct autopilot_admission *d, const struct net_response *response)
 {
-    struct restore_barrier_status status;
-    return restore_barrier_status_decode(response->body, &status) == 0 &&
+    struct machine_status status;
+    return machine_status_decode(response->body, &status) == 0 &&
            slice_equal_cstr(status.name, d->in.name) && status.request_nonce == d->in.nonce;
 }
 
@@ -238,7 +238,7 @@ static void probe(struct autopilot *a)
                                                        .tls = a->options.tls,
                                                        .urls = &d->urls,
                                                        .method = "GET",
-                                                       .path = BARRIER_STATUS_PATH,
+                                                       .path = MACHINE_STATUS_PATH,
                                                        .url_timeout_ms = PROBE_TIMEOUT_MS,
                                                        .accepts_any_status = true,
                                                        .on_response = on_probed,

@@ -103,7 +103,7 @@ const struct initial_member *initial_cluster_find_url(const struct initial_clust
     return NULL;
 }
 
-enum initial_overlap initial_cluster_overlap(const char *part, const char *whole)
+bool initial_cluster_is_subset(const char *part, const char *whole)
 {
     struct initial_cluster a = {0}, b = {0};
     size_t shared = 0;
@@ -113,12 +113,10 @@ enum initial_overlap initial_cluster_overlap(const char *part, const char *whole
         const struct initial_member *m = initial_cluster_find_url(&b, &a.items[i].urls);
         shared += m != NULL && strcmp(m->name, a.items[i].name) == 0;
     }
-    enum initial_overlap overlap = shared == 0        ? INITIAL_OVERLAP_NONE
-                                   : shared < a.count ? INITIAL_OVERLAP_SOME
-                                                      : INITIAL_OVERLAP_ALL;
+    bool is_subset = shared > 0 && shared == a.count;
     initial_cluster_deinit(&a);
     initial_cluster_deinit(&b);
-    return overlap;
+    return is_subset;
 }
 
 bool initial_cluster_has_duplicate_url(const struct initial_cluster *ic)

@@ -37,10 +37,9 @@ const struct initial_member *initial_cluster_find(const struct initial_cluster *
 const struct initial_member *initial_cluster_find_url(const struct initial_cluster *ic,
                                                       const struct strv *urls);
 
-enum initial_overlap { INITIAL_OVERLAP_NONE, INITIAL_OVERLAP_SOME, INITIAL_OVERLAP_ALL };
-/* Returns how many members of the list `part` have the same name and URL in the list `whole`. A
- * list that does not parse shares none. */
-enum initial_overlap initial_cluster_overlap(const char *part, const char *whole);
+/* Returns true if every member of the list `part` has the same name and URL in the list `whole`.
+ * Returns false if a list is empty or does not parse. */
+bool initial_cluster_is_subset(const char *part, const char *whole);
 
 /* Returns true if any URL occurs twice. */
 bool initial_cluster_has_duplicate_url(const struct initial_cluster *ic);

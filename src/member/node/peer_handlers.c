@@ -5,7 +5,7 @@
  */
 #include "apply/apply.h"
 #include "core/db_access.h"
-#include "membership/barrier_status.h"
+#include "membership/machine_status.h"
 #include "node/internal.h"
 
 struct lease_request {
@@ -199,8 +199,8 @@ static void handle_restore_status(void *arg, struct buf *out)
     core_status(core, &now);
     struct buf markers = BUF_INIT, voters = BUF_INIT, learners = BUF_INIT;
     restore_markers_encode(&n->config.markers, &markers);
-    restore_barrier_members_append(core_members(core), &voters, &learners);
-    const struct restore_barrier_status status = {
+    machine_status_members_append(core_members(core), &voters, &learners);
+    const struct machine_status status = {
         .name = slice_cstr(n->config.driver.name),
         .markers = buf_slice(&markers),
         .has_data = true,
@@ -213,7 +213,7 @@ static void handle_restore_status(void *arg, struct buf *out)
             now.leader != 0 && !apply_has_alarm(core_apply(core), SCHEMA_ALARM_CORRUPT),
         .member_id = core_member_id(core),
         .leased_keys = core_leased_key_count(core)};
-    restore_barrier_status_encode(&status, out);
+    machine_status_encode(&status, out);
     buf_deinit(&markers);
     buf_deinit(&voters);
     buf_deinit(&learners);

@@ -9,7 +9,7 @@
 #include "base/gocompat.h"
 #include "base/json.h"
 #include "base/wire_scan.h"
-#include "membership/barrier_status.h"
+#include "membership/machine_status.h"
 #include "membership/peer_body.h"
 #include "peer/internal.h"
 #include "wire/kv.h"
@@ -51,7 +51,7 @@ static const struct endpoint ENDPOINTS[] = {
     {ENDPOINT_DIGEST, SLICE_LIT(PEER_DIGEST_PATH), "GET", true, false},
     {ENDPOINT_DATABASE, SLICE_LIT("/cairn/database"), "POST", true, false},
     {ENDPOINT_JOIN, SLICE_LIT(PEER_JOIN_PATH), "POST", true, false},
-    {ENDPOINT_RESTORE_STATUS, SLICE_LIT(BARRIER_STATUS_PATH), "GET", true, false},
+    {ENDPOINT_RESTORE_STATUS, SLICE_LIT(MACHINE_STATUS_PATH), "GET", true, false},
 };
 
 struct peer_request {
@@ -369,7 +369,7 @@ static void dispatch(struct peer_transport *t, struct peer_request *r)
         break;
     case ENDPOINT_RESTORE_STATUS:
         t->endpoints->restore_status(t->arg, &out);
-        respond(r, BARRIER_STATUS_NOT_EMPTY, "text/plain; charset=utf-8", false, buf_slice(&out));
+        respond(r, MACHINE_STATUS_NOT_EMPTY, "text/plain; charset=utf-8", false, buf_slice(&out));
         break;
     case ENDPOINT_PROMOTE: promote(t, r); break;
     case ENDPOINT_HASH_KV: hash_kv(t, r); break;

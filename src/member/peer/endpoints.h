@@ -61,7 +61,7 @@ struct peer_endpoints {
     void (*database)(void *arg, const struct peer_resync_request *resync, struct peer_request *r);
     /* Requests an admission or a promotion (api/join.proto). ERR_UNSUPPORTED yields 404. */
     void (*join)(void *arg, struct slice body, struct peer_request *r);
-    /* Appends the status of membership/barrier_status.h. Also called after peer_transport_stop. */
+    /* Appends the status of membership/machine_status.h. Also called after peer_transport_stop. */
     void (*restore_status)(void *arg, struct buf *out);
 };
 

@@ -4,7 +4,8 @@
  *
  * Each waiting process publishes a random nonce. On request, one machine stages a member whose
  * cluster token consists of all nonces, and publishes that token. Every other machine that computes
- * the same token stages the same cluster. The restore barrier then starts them.
+ * the same token stages the same cluster. They then wait at a barrier: a staged member starts when
+ * all machines have staged it, or when one runs in it, because that one has seen them all.
  *
  * Invariants (docs/internals/join.md):
  * - J1 A wiped machine has a new nonce, so it cannot stage an ID that has run.
@@ -14,11 +15,12 @@
 #include <inttypes.h>
 
 #include "startup/internal.h"
+#include "base/backoff.h"
 #include "base/failpoint.h"
 #include "base/log.h"
 #include "membership/initial_cluster.h"
 
-enum { REQUEST_VALID_MS = 10000, FILE_MODE = 0600 };
+enum { REQUEST_VALID_MS = 10000, RETRY_MIN_MS = 10000, RETRY_MAX_MS = 600000, FILE_MODE = 0600 };
 
 /* ---- preconditions ---- */
 
@@ -31,17 +33,16 @@ static void problem_describe(const struct startup *st, struct buf *out)
         buf_append_cstr(out, "the backup repository cannot be read: ");
         buf_append_slice(out, buf_slice(&st->repo_detail));
     } else if (st->facts.repo != STARTUP_REPO_EMPTY) {
-        buf_printf(out,
-                   "%s is not empty. To restore its backup, set CAIRN_RESTORE=latest on every "
-                   "machine. To create a new cluster, set CAIRN_BACKUP_TO to another repository",
-                   url);
-    } else if (st->has_restore_from || st->timeline != 0 ||
-               (st->facts.mode == STARTUP_MODE_RESTORE && st->target.kind != BACKUP_LATEST)) {
         buf_printf(
             out,
-            "a restore from %s is requested, but that repository is empty. Check its URL and "
-            "mount. To create a new cluster, remove CAIRN_RESTORE and CAIRN_RESTORE_FROM",
+            "%s is not empty. To restore its backup, run `cairnctl restore --to latest` on one "
+            "machine. To create a new cluster, set CAIRN_BACKUP_TO to another repository",
             url);
+    } else if (st->facts.is_set_to_restore) {
+        buf_append_cstr(
+            out, "it is set to restore a backup, so data is expected. To restore, check the mounts "
+                 "and run `cairnctl restore`. To create a new cluster, remove CAIRN_RESTORE and "
+                 "CAIRN_RESTORE_FROM on every machine, and restart the servers");
     } else if (env_mono_ms(st->env) < st->retry_at_ms) {
         buf_append_slice(out, buf_slice(&st->failure));
     }
@@ -61,15 +62,15 @@ static bool has_peer_problem(const struct startup *st, struct buf *error)
 {
     for (size_t i = 0; i < st->peer_count; i++) {
         const struct startup_peer *p = &st->peers[i];
-        const struct restore_barrier_status *s = &p->status;
-        if (p->state != BARRIER_PEER_WAITING) {
+        const struct machine_status *s = &p->status;
+        if (p->state != STARTUP_PEER_WAITING) {
             continue;
         }
         if (s->problem.len > 0) {
             buf_printf(error, "%s: ", p->name);
             buf_append_slice(error, s->problem);
         } else if (s->nonce == 0) {
-            buf_printf(error, "%s is restoring a backup, or runs without --join", p->name);
+            buf_printf(error, "%s runs an older version, and is restoring a backup", p->name);
         } else if (!slice_equal_cstr(s->plan.members, st->member->initial_cluster)) {
             buf_printf(error,
                        "%s lists the machines %.*s, but %s lists %s. Use the same --join on all",
@@ -92,7 +93,7 @@ static bool token_compute(const struct startup *st, struct buf *out)
     bool is_complete = true;
     for (size_t i = 0; i <= st->peer_count; i++) {
         const struct startup_peer *p = i < st->peer_count ? &st->peers[i] : NULL;
-        is_complete = is_complete && (p == NULL || p->state == BARRIER_PEER_WAITING);
+        is_complete = is_complete && (p == NULL || p->state == STARTUP_PEER_WAITING);
         buf_clear(&part);
         buf_printf(&part, "%s=%" PRIx64, p == NULL ? st->member->name : p->name,
                    p == NULL ? st->nonce : p->status.nonce);
@@ -118,7 +119,7 @@ static bool has_peer_staged(const struct startup *st, struct slice token)
 bool startup_bootstrap_is_proposed(const struct startup *st)
 {
     for (size_t i = 0; i < st->peer_count; i++) {
-        if (st->peers[i].state == BARRIER_PEER_WAITING && st->peers[i].status.token.len > 0) {
+        if (st->peers[i].state == STARTUP_PEER_WAITING && st->peers[i].status.token.len > 0) {
             return true;
         }
     }
@@ -135,15 +136,17 @@ static int plan_write(struct startup *st, const char *token)
     int err = initial_cluster_parse(st->member->initial_cluster, &ic, st->error);
     err = err != 0 ? err : initial_cluster_members(&ic, token, &members, st->error);
     if (err == 0) {
-        const struct restore_barrier_status status = {
+        const struct machine_status status = {
             .name = slice_cstr(st->member->name),
-            .settings = buf_slice(&st->settings),
             .plan = {.cluster_id = membership_cluster_id(&members),
                      .members = slice_cstr(st->member->initial_cluster)},
             .nonce = st->nonce,
             .token = slice_cstr(token),
         };
-        err = startup_plan_set(st, &status);
+        buf_clear(&st->plan);
+        machine_status_encode(&status, &st->plan);
+        err = machine_status_decode(buf_slice(&st->plan), &st->staged);
+        buf_append_cstr(st->error, err == 0 ? "" : "the list in --join is too long");
     }
     membership_deinit(&members);
     initial_cluster_deinit(&ic);
@@ -154,7 +157,12 @@ static int stage(struct startup *st, const char *token)
 {
     const struct restore_staging *s = &st->staging;
     char *file = NULL;
-    int err = startup_staging_begin(st, &file);
+    ensure(!st->is_staged); /* st->staged borrows from the plan, which is rewritten */
+    int err = startup_leftovers_remove(s, st->error);
+    if (err != 0) {
+        return err;
+    }
+    err = restore_staging_begin(s, &file, st->error);
     if (err == 0 && (err = env_write_file(s->disk, file, SLICE_NULL, FILE_MODE)) != 0) {
         buf_printf(st->error, "cannot create %s: ", file);
         env_disk_error(s->disk, st->error);
@@ -196,19 +204,47 @@ void startup_bootstrap_assess(struct startup *st, bool is_requested)
     f->is_bootstrap_opposed = st->problem.len > 0 || has_peer_problem(st, &st->refusal);
     (void)token_compute(st, &token);
     f->is_bootstrap_wanted = is_requested || has_peer_staged(st, buf_slice(&token)); /* J5 */
-    if (st->live.url != NULL ||
-        (f->repo == STARTUP_REPO_HAS_BACKUP && f->mode == STARTUP_MODE_RESTORE)) {
+    if (st->live.url != NULL) {
         buf_clear(&st->refusal); /* the caller will get a cluster without a bootstrap */
     }
     buf_deinit(&token);
 }
 
-int startup_bootstrap_stage(struct startup *st)
+void startup_bootstrap_stage(struct startup *st)
 {
     struct buf token = BUF_INIT;
     (void)token_compute(st, &token);
-    int err = stage(st, buf_cstr(&token));
+    if (stage(st, buf_cstr(&token)) != 0) {
+        st->retry_at_ms =
+            env_mono_ms(st->env) + backoff_ms(++st->failures, RETRY_MIN_MS, RETRY_MAX_MS);
+        buf_clear(&st->failure);
+        buf_append_slice(&st->failure, buf_slice(st->error));
+        buf_clear(st->error);
+    }
     buf_deinit(&token);
+}
+
+int startup_bootstrap_resume(struct startup *st)
+{
+    int err = restore_staging_read_plan(&st->staging, &st->plan);
+    if (err != 0) {
+        buf_printf(st->error, "cannot read " RESTORE_STAGING_DIR " in %s: ", st->staging.data_dir);
+        env_disk_error(st->env->disk, st->error);
+        return err;
+    }
+    /* A plan without a token is an unattended restore of version 0.4.0. */
+    if (machine_status_decode(buf_slice(&st->plan), &st->staged) != 0 ||
+        st->staged.token.len == 0) {
+        return 0;
+    }
+    st->is_staged = true;
+    st->nonce = st->staged.nonce;
+    /* An earlier start may have built the member with another pin. */
+    char *dir = restore_staging_data_dir(&st->staging);
+    char *file = data_dir_path(dir, DATA_DIR_DB);
+    err = startup_pin_check(st, file);
+    mem_free(file);
+    mem_free(dir);
     return err;
 }
 
@@ -246,33 +282,73 @@ static void wait_describe(const struct startup *st, struct buf *out)
     }
 }
 
-int startup_bootstrap_step(struct startup *st, struct buf *error)
+/* A member that has served, and is staged nevertheless, has lost its Raft state. */
+static bool must_discard(struct startup *st, struct buf *reason)
 {
-    struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX];
-    ensure(startup_is_bootstrapping(st));
+    for (size_t i = 0; i < st->peer_count; i++) {
+        const struct startup_live_peer *l = &st->peers[i].live;
+        if (l->url != NULL && (l->cluster_id != st->staged.plan.cluster_id || l->is_published)) {
+            buf_append_cstr(reason, "a cluster is already running");
+            return true;
+        }
+    }
+    return st->live.url == NULL && is_plan_void(st, reason);
+}
+
+static bool have_all_staged(const struct startup *st)
+{
+    for (const struct startup_peer *p = st->peers; p < st->peers + st->peer_count; p++) {
+        if (p->state != STARTUP_PEER_WAITING ||
+            p->status.plan.cluster_id != st->staged.plan.cluster_id) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static int activate(struct startup *st)
+{
+    FAILPOINT(joinBeforeBootstrapStart);
+    startup_stop_listening(st);
+    if (startup_has_data(startup_inspect(&st->staging))) {
+        return 0; /* a volume was mounted during the last poll */
+    }
+    int err = startup_leftovers_remove(&st->staging, st->error);
+    if (err != 0) {
+        return err;
+    }
+    err = restore_staging_install(&st->staging, st->error);
+    if (err != 0) {
+        return err;
+    }
+    log_info("created a new cluster", LOG_HEX("cluster-id", st->staged.plan.cluster_id),
+             LOG_SLICE("members", st->staged.plan.members));
+    st->is_staged = false;
+    st->facts.state = STARTUP_MEMBER;
+    st->result->has_data = true;
+    return 0;
+}
+
+int startup_bootstrap_step(struct startup *st)
+{
+    ensure(st->is_staged && st->reason.len == 0);
+    (void)startup_bootstrap_take_request(st); /* it has had its effect */
     /* The repository is read first, so that a member that has written to it is seen when polled. */
     bool is_checked = startup_repository_refresh(st, false);
     problem_update(st);
     startup_poll_peers(st);
-    struct restore_barrier barrier = startup_barrier_of(st, peers);
-    barrier.quiet_min_ms = 0; /* the repository is empty */
-    enum restore_barrier_decision decision = restore_barrier_evaluate(&barrier, error); /* J4 */
-    buf_clear(error);
-    if (decision == BARRIER_REFUSE) {
-        buf_append_cstr(error, "a cluster is already running");
-    } else if (decision == BARRIER_PROCEED && !is_checked) {
-        st->repo_refresh_ms = 0;
-        wait_describe(st, error);
-        return ERR_AGAIN;
-    } else if (decision == BARRIER_PROCEED && (st->problem.len == 0 || !is_plan_void(st, error))) {
-        FAILPOINT(joinBeforeBootstrapStart);
-        return 0;
-    } else if (error->len == 0 && !is_plan_void(st, error)) {
-        wait_describe(st, error);
+    if (must_discard(st, &st->reason)) {
+        log_warn("discarding the prepared cluster", LOG_STR("reason", buf_cstr(&st->reason)));
+        startup_discard(st);
         return ERR_AGAIN;
     }
-    log_warn("discarding the prepared cluster", LOG_STR("reason", buf_cstr(error)));
-    startup_discard(st);
+    if (st->live.url != NULL || have_all_staged(st)) { /* J4 */
+        if (is_checked) {
+            return activate(st);
+        }
+        st->repo_refresh_ms = 0;
+    }
+    wait_describe(st, &st->reason);
     return ERR_AGAIN;
 }
 

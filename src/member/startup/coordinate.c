@@ -9,6 +9,7 @@
 #include <inttypes.h>
 
 #include "backup/recovery/restored_cluster.h"
+#include "backup/restore/new_cluster.h"
 #include "base/bytes.h"
 #include "membership/initial_cluster.h"
 #include "startup/manual_restore_internal.h"
@@ -108,13 +109,13 @@ static void machine_assess(struct manual_restore *m, const struct startup_peer *
     struct coordinator_facts *f = &m->facts;
     const struct restore_marker held = restore_markers_current(&p->markers);
     f->excludes_quorum |= excludes_quorum_of(m, p->status.voters);
-    if (p->state == BARRIER_PEER_MARKED) {
+    if (p->state == STARTUP_PEER_MARKED) {
         other_marker_assess(m, held);
     }
     if (!is_excluded(m, p)) {
         f->are_all_marked &= manual_is_marked(m, p);
         f->is_revision_recorded &= held.start_revision == m->marker.start_revision;
-    } else if (p->state == BARRIER_PEER_RUNNING) {
+    } else if (p->state == STARTUP_PEER_RUNNING) {
         f->is_excluded_serving = true;
         buf_clear(&m->refusal);
         buf_printf(&m->refusal,
@@ -144,7 +145,7 @@ static void facts_update(struct manual_restore *m)
     f->is_marker_current = memcmp(&saved, &m->marker, sizeof(saved)) == 0 &&
                            memcmp(&point, &m->confirmed, sizeof(point)) == 0;
     uint64_t chosen =
-        f->is_staged ? m->marker.start_revision : (uint64_t)st->options.start_revision;
+        f->is_staged ? m->marker.start_revision : (uint64_t)m->options->start_revision;
     f->is_revision_too_low = chosen != 0 && chosen < start_revision_min(m);
     if (f->is_revision_too_low) {
         buf_clear(&m->refusal);
@@ -160,7 +161,7 @@ static void facts_update(struct manual_restore *m)
 static int repository_failure(struct manual_restore *m, const char *verb, const char *cause)
 {
     struct startup *st = m->st;
-    if (st->options.start_revision != 0) {
+    if (m->options->start_revision != 0) {
         manual_print(m, "Warning: cannot %s the backup repository: %s.", verb, cause);
         return 0;
     }
@@ -204,15 +205,15 @@ static int repository_retry(struct manual_restore *m, int (*operation)(struct ma
 static int repository_write(struct manual_restore *m)
 {
     struct startup *st = m->st;
-    const struct backup_reservation r = {(int64_t)m->marker.start_revision, m->marker.cluster_id,
-                                         BACKUP_RESERVATION_MANUAL, m->marker.seed};
     struct buf cause = BUF_INIT;
     if (st->fetch.store == NULL || st->facts.repo == STARTUP_REPO_UNREACHABLE) {
         return 0;
     }
-    int err = m->facts.is_staged ? backup_reservation_claim(&st->fetch, &r, &cause)
-                                 : backup_reservation_probe(&st->fetch, startup_random(st), &cause);
-    if (err == ERR_EXISTS || err == ERR_LOCKED) {
+    int err = m->facts.is_staged
+                  ? backup_reservation_claim(&st->fetch, (int64_t)m->marker.start_revision,
+                                             m->marker.cluster_id, &cause)
+                  : backup_reservation_probe(&st->fetch, startup_random(st), &cause);
+    if (err == ERR_EXISTS) {
         buf_append_slice(st->error, buf_slice(&cause));
     } else if (err != 0) {
         err = repository_failure(m, "write to", buf_cstr(&cause));
@@ -297,7 +298,7 @@ static void silence_describe(const struct startup *st, const struct startup_peer
 
 static bool is_silent(const struct startup_peer *p)
 {
-    return p->state == BARRIER_PEER_UNREACHABLE || p->state == BARRIER_PEER_FORBIDDEN;
+    return p->state == STARTUP_PEER_UNREACHABLE || p->state == STARTUP_PEER_FORBIDDEN;
 }
 
 static void mistakes_print(const struct manual_restore *m)
@@ -306,7 +307,7 @@ static void mistakes_print(const struct manual_restore *m)
     char *origin = data_dir_path(st->staging.data_dir, DATA_DIR_ORIGIN);
     struct env_stat stat;
     char time[BACKUP_RFC3339_BYTES];
-    if (st->peers[0].state == BARRIER_PEER_RUNNING &&
+    if (st->peers[0].state == STARTUP_PEER_RUNNING &&
         st->staging.disk->ops->stat(st->staging.disk, origin, &stat) == 0) {
         backup_time_rfc3339(stat.mtime_ms / 1000, time);
         manual_print(m, "The restore of %s has succeeded. This is a new one.", time);
@@ -374,7 +375,7 @@ static void consequences_print(const struct manual_restore *m)
         buf_printf(&names, "%s%s", names.len > 0 ? ", " : "", p->name);
         if (p != st->peers && is_silent(p)) {
             silence_describe(st, p, &silent);
-        } else if (p->state == BARRIER_PEER_WAITING) {
+        } else if (p->state == STARTUP_PEER_WAITING) {
             buf_printf(
                 &silent,
                 "\n  %s has no data. If its volume is only unmounted, answer no and mount it, "
@@ -442,8 +443,8 @@ static int markers_await(struct manual_restore *m)
         if (is_excluded(m, p) || manual_is_marked(m, p)) {
             continue;
         }
-        has_silent |= is_silent(p) || p->state == BARRIER_PEER_WAITING || i == 0;
-        if (i > 0 && (p->state != BARRIER_PEER_WAITING || is_overdue)) {
+        has_silent |= is_silent(p) || p->state == STARTUP_PEER_WAITING || i == 0;
+        if (i > 0 && (p->state != STARTUP_PEER_WAITING || is_overdue)) {
             buf_printf(&names, "%s%s", names.len > 0 ? ", " : "", p->name);
         }
         if (is_silent(p) && is_overdue) {
@@ -475,39 +476,52 @@ static int resolve(struct manual_restore *m)
 }
 
 /* Data that is not from the backup becomes a child of the timeline that it replaces. */
+static struct backup_origin origin_of(const struct manual_restore *m)
+{
+    const struct backup_timeline_info end = manual_backup_end(m);
+    int64_t start_revision = (int64_t)m->marker.start_revision;
+    if (!manual_is_own_backup(m->options)) {
+        return (struct backup_origin){
+            .parent = end.timeline, .parent_id = end.id, .start_revision = start_revision};
+    }
+    return (struct backup_origin){.parent = m->point.timeline,
+                                  .parent_id = m->point.timeline_id,
+                                  .revision = m->point.revision,
+                                  .start_revision = start_revision,
+                                  .time_s = m->point.time_s};
+}
+
 static int member_build(struct manual_restore *m)
 {
     struct startup *st = m->st;
-    const struct backup_restored_spec spec = {m->point.timeline, &m->point,
-                                              slice_cstr(st->machines.items[0]), st->member->name};
+    const struct backup_origin origin = origin_of(m);
+    struct restore_new_cluster cluster;
     struct restore_conf conf = restore_conf_make(st->staging.disk, st->staging.append_errno,
                                                  st->member->pin, st->member->name);
-    struct backup_restored_cluster restored;
-    int err = backup_restored_init(&spec, (int64_t)m->marker.start_revision, &restored, st->error);
-    if (err == 0 && !manual_is_own_backup(m->options)) {
-        const struct backup_timeline_info end = manual_backup_end(m);
-        restored.origin = (struct backup_origin){
-            .parent = end.timeline, .parent_id = end.id, .start_revision = restored.start_revision};
+    int err =
+        backup_restored_bump(&m->point, origin.start_revision, &conf.bump_revision, st->error);
+    if (err != 0) {
+        return err;
     }
-    if (err == 0) {
-        restore_new_cluster_deinit(
-            &restored.cluster); /* the ID was drawn before the point was known */
-        err = cluster_derive(m, &restored.cluster);
+    err = cluster_derive(m, &cluster);
+    if (err != 0) {
+        return err;
     }
-    if (err == 0) {
-        ensure(restored.cluster.cluster_id == m->marker.cluster_id);
-        backup_restored_apply(&restored, m->file, &conf);
-        err = startup_directory_build(st, &conf, &restored.origin);
-    }
-    backup_restored_deinit(&restored);
+    ensure(cluster.cluster_id == m->marker.cluster_id);
+    conf.file = m->file;
+    conf.initial_cluster = buf_cstr(&cluster.members);
+    conf.initial_cluster_token = buf_cstr(&cluster.token);
+    conf.initial_advertise_peer_urls = buf_cstr(&cluster.urls);
+    conf.is_mark_compacted = conf.moves_file = true;
+    conf.is_skip_hash_check = true; /* verified when the source was read */
+    err = startup_directory_build(st, &conf, &origin);
+    restore_new_cluster_deinit(&cluster);
     return err;
 }
 
 static int stage(struct manual_restore *m)
 {
-    manual_reservation_release(m); /* of an interrupted run */
-    m->marker.start_revision =
-        u64_max(start_revision_min(m), (uint64_t)m->st->options.start_revision);
+    m->marker.start_revision = u64_max(start_revision_min(m), (uint64_t)m->options->start_revision);
     m->facts.is_staged = true;
     int err;
     do {
@@ -700,10 +714,10 @@ static void finish(struct manual_restore *m)
     struct startup *st = m->st;
     /* The server does this too, but it does not know which machines a resumed run has excluded. */
     (void)!restore_markers_end(&st->staging, m->marker.cluster_id, &st->reason);
-    if (st->options.without[0] != '\0') {
+    if (m->options->without[0] != '\0') {
         manual_print(
             m, "Keep the members of %s stopped until you have run there: cairnctl rejoin %" PRIx64,
-            st->options.without, m->marker.cluster_id);
+            m->options->without, m->marker.cluster_id);
     }
     if (st->fetch.store != NULL) {
         timeline_await(m);

@@ -49,20 +49,6 @@ static enum startup_row decide_with_data(const struct startup_facts *f)
                                                     : STARTUP_ROW_START;
 }
 
-static enum startup_row decide_staged(const struct startup_facts *f)
-{
-    if (f->is_bootstrap_plan ? !f->has_join_list : !f->has_repository) {
-        return STARTUP_ROW_IGNORE_PLAN;
-    }
-    if (f->is_plan_current) {
-        return STARTUP_ROW_RESUME_PLAN;
-    }
-    if (!f->is_observed) {
-        return STARTUP_ROW_OBSERVE;
-    }
-    return f->is_plan_running ? STARTUP_ROW_RESUME_PLAN : STARTUP_ROW_IGNORE_PLAN;
-}
-
 /* ---- an empty machine with --join, which refuses only contradictory settings ---- */
 
 static enum startup_row decide_with_join_list(const struct startup_facts *f)
@@ -70,19 +56,15 @@ static enum startup_row decide_with_join_list(const struct startup_facts *f)
     switch (f->peers) {
     case STARTUP_PEERS_RUNNING: return STARTUP_ROW_ADMISSION;
     case STARTUP_PEERS_SEVERAL_CLUSTERS: return STARTUP_ROW_WAIT_SEVERAL_CLUSTERS;
-    case STARTUP_PEERS_SOURCE: return STARTUP_ROW_JOINS_SOURCE;
-    case STARTUP_PEERS_MAYBE_SOURCE: return STARTUP_ROW_WAIT_SOURCE;
     case STARTUP_PEERS_SILENT:
     case STARTUP_PEERS_SOME_EMPTY:
     case STARTUP_PEERS_ALL_EMPTY: break;
     }
-    if (f->repo == STARTUP_REPO_HAS_BACKUP && f->mode == STARTUP_MODE_RESTORE) {
-        return f->has_failed ? STARTUP_ROW_WAIT_RESTORE_FAILED : STARTUP_ROW_RESTORE;
-    }
-    if (f->repo != STARTUP_REPO_EMPTY) {
-        return f->repo == STARTUP_REPO_HAS_BACKUP    ? STARTUP_ROW_WAIT_BACKUP_EXISTS
-               : f->repo == STARTUP_REPO_UNREACHABLE ? STARTUP_ROW_WAIT_REPO_UNREACHABLE
-                                                     : STARTUP_ROW_WAIT_REPO_UNUSABLE;
+    switch (f->repo) {
+    case STARTUP_REPO_HAS_BACKUP: return STARTUP_ROW_WAIT_BACKUP_EXISTS;
+    case STARTUP_REPO_UNREACHABLE: return STARTUP_ROW_WAIT_REPO_UNREACHABLE;
+    case STARTUP_REPO_UNUSABLE: return STARTUP_ROW_WAIT_REPO_UNUSABLE;
+    case STARTUP_REPO_EMPTY: break;
     }
     if (!f->is_bootstrap_wanted) {
         return STARTUP_ROW_WAIT_REQUEST;
@@ -103,7 +85,7 @@ static enum startup_row as_etcd(const struct startup_facts *f)
 /* Allows the start only if the running cluster expects this machine to be empty. */
 static enum startup_row decide_beside_a_cluster(const struct startup_facts *f)
 {
-    if ((f->mode == STARTUP_MODE_REFUSE && f->repo == STARTUP_REPO_EMPTY) ||
+    if ((!f->is_set_to_restore && f->repo == STARTUP_REPO_EMPTY) ||
         (f->is_existing_cluster && (f->standing == STARTUP_UNKNOWN || !f->has_name_in_cluster))) {
         return as_etcd(f);
     }
@@ -125,25 +107,14 @@ static enum startup_row decide_with_initial_flags(const struct startup_facts *f)
     switch (f->repo) {
     case STARTUP_REPO_UNREACHABLE: return STARTUP_ROW_REPO_UNREACHABLE;
     case STARTUP_REPO_UNUSABLE: return STARTUP_ROW_REPO_UNUSABLE;
-    case STARTUP_REPO_HAS_BACKUP:
-        return f->mode == STARTUP_MODE_RESTORE ? STARTUP_ROW_RESTORE : STARTUP_ROW_BACKUP_EXISTS;
+    case STARTUP_REPO_HAS_BACKUP: return STARTUP_ROW_BACKUP_EXISTS;
     case STARTUP_REPO_EMPTY: break;
     }
     /* An unmounted file system looks like an empty repository, so emptiness proves nothing. */
-    if (f->mode == STARTUP_MODE_RESTORE) {
-        return STARTUP_ROW_REPO_EMPTY;
+    if (f->is_set_to_restore) {
+        return STARTUP_ROW_SET_TO_RESTORE;
     }
-    return f->peers == STARTUP_PEERS_SILENT ? as_etcd(f) : STARTUP_ROW_PEER_RESTORES;
-}
-
-/* The machine may only join a cluster that was unreachable before, and has added it. */
-static enum startup_row decide_after_abandoned_restore(const struct startup_facts *f)
-{
-    enum startup_row row = decide_with_initial_flags(f);
-    bool is_expected = f->peers >= STARTUP_PEERS_RUNNING && f->is_existing_cluster &&
-                       f->standing != STARTUP_UNKNOWN && !f->has_name_in_cluster;
-    return is_expected || startup_action_of(row) == STARTUP_REFUSE ? row
-                                                                   : STARTUP_ROW_RESTORE_ABANDONED;
+    return f->peers == STARTUP_PEERS_SILENT ? as_etcd(f) : STARTUP_ROW_PEER_WAITS;
 }
 
 enum startup_row startup_decide(const struct startup_facts *f)
@@ -163,21 +134,16 @@ enum startup_row startup_decide(const struct startup_facts *f)
     if (f->is_marker_outdated) {
         return STARTUP_ROW_UPDATE_MARKER;
     }
-    bool ignores_backup =
-        f->mode == STARTUP_MODE_NONE || (f->mode == STARTUP_MODE_REFUSE && !f->has_repository);
-    if (ignores_backup && !f->has_join_list) {
+    if (!f->has_join_list && !f->has_repository && !f->is_set_to_restore) {
         return as_etcd(f);
     }
-    if (f->state == STARTUP_STAGED) {
-        return decide_staged(f);
+    if (f->state == STARTUP_STAGED && f->has_join_list) {
+        return STARTUP_ROW_AWAIT_BARRIER;
     }
     if (!f->is_observed) {
         return STARTUP_ROW_OBSERVE;
     }
-    if (f->has_join_list) {
-        return decide_with_join_list(f);
-    }
-    return f->has_failed ? decide_after_abandoned_restore(f) : decide_with_initial_flags(f);
+    return f->has_join_list ? decide_with_join_list(f) : decide_with_initial_flags(f);
 }
 
 enum startup_action startup_action_of(enum startup_row row)

@@ -17,14 +17,6 @@
 #include "startup/identity.h"
 #include "startup/inspect.h"
 
-/* Precedes any advice to restore when a machine that is set to join reaches no member. */
-#define STARTUP_JOIN_ADVICE                                                                        \
-    "This member is set to join a running cluster, so first check that it can reach the peer "     \
-    "URLs in --initial-cluster"
-
-/* The value of --restore: `refuse` (to start next to a backup), `none`, or a recovery target. */
-enum startup_mode { STARTUP_MODE_REFUSE, STARTUP_MODE_NONE, STARTUP_MODE_RESTORE };
-
 enum startup_database {
     STARTUP_DATABASE_UNTRIED,
     STARTUP_DATABASE_MARKED,   /* its last run left a resync marker */
@@ -52,9 +44,6 @@ enum startup_peers {
     STARTUP_PEERS_ALL_EMPTY,
     STARTUP_PEERS_RUNNING, /* at least one, and all of those in one cluster */
     STARTUP_PEERS_SEVERAL_CLUSTERS,
-    /* The last two occur only with --join. */
-    STARTUP_PEERS_SOURCE,       /* RUNNING, in the cluster that --restore-from backs up */
-    STARTUP_PEERS_MAYBE_SOURCE, /* RUNNING, and that repository does not show its cluster */
 };
 
 /* What the running cluster knows about this machine. */
@@ -68,7 +57,7 @@ enum startup_standing {
 
 struct startup_facts {
     /* The settings. */
-    enum startup_mode mode;
+    bool is_set_to_restore;   /* by a setting that was removed, so data is expected */
     bool has_join_list;       /* --join */
     bool is_existing_cluster; /* --initial-cluster-state=existing */
     bool has_other_list;      /* --initial-cluster has a member that --join lacks */
@@ -85,13 +74,9 @@ struct startup_facts {
     enum startup_database database;
     bool may_resync; /* allowed by the settings, and not tried yet */
     bool is_standby_open;
-    bool is_bootstrap_plan; /* STAGED: of a new cluster, not of a restore */
-    bool is_plan_current;   /* STAGED: made with today's settings, or already resumed */
-    bool has_failed;        /* a restore or bootstrap has; with --join, until it may be retried */
 
     /* The other machines and the repository. The remaining fields are valid only if is_observed. */
     bool is_observed;
-    bool is_plan_running; /* STAGED: a member of the planned cluster responds */
     enum startup_repo repo;
     enum startup_peers peers;
     enum startup_standing standing;
@@ -115,9 +100,7 @@ enum startup_action {
     STARTUP_JOIN,   /* etcd's first start in a cluster that expects this member */
     STARTUP_REQUEST_ADMISSION,
     STARTUP_BOOTSTRAP, /* stage a new cluster of the machines of --join */
-    STARTUP_RESTORE,   /* stage the backup */
     STARTUP_AWAIT_BARRIER,
-    STARTUP_IGNORE_PLAN,
     STARTUP_WAIT,
     STARTUP_REFUSE,
 };
@@ -149,7 +132,7 @@ struct startup_details {
     const char *peer_url;       /* of a running peer; without one, of an empty peer */
     const char *added_settings; /* from cluster_query_added_settings */
     const char *clusters;       /* SEVERAL_CLUSTERS: which peer belongs to which */
-    const char *failure;        /* of the database, or of the last restore */
+    const char *failure;        /* of the database */
 };
 
 /* Appends the problem and its remedy for a row that waits or refuses, and nothing for others. */

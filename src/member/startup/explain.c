@@ -11,6 +11,13 @@
 #define NO_POINT "{repo_url} has no usable recovery point although it "
 #define MOVE_ASIDE "move that directory and any --wal-dir aside"
 #define CHECK_KEYS "Check the URL and the keys with `cairnctl backup ls`"
+#define NEW_CLUSTER "To create a new cluster, set CAIRN_BACKUP_TO to an empty repository"
+#define RESTORE_WITHOUT_JOIN                                                                       \
+    "run `cairnctl backup get`, and `cairnctl snapshot restore` on each machine "                  \
+    "(docs/how-to/etcd-commands.md)"
+#define JOIN_ADVICE                                                                                \
+    "This member is set to join a running cluster, so first check that it can reach the peer "     \
+    "URLs in --initial-cluster. "
 
 static const char *const messages[STARTUP_ROW_COUNT] = {
     [STARTUP_ROW_MARKER_WITHOUT_JOIN] = "this machine takes part in the restore {restore_id} of "
@@ -37,14 +44,6 @@ static const char *const messages[STARTUP_ROW_COUNT] = {
     [STARTUP_ROW_OTHER_LIST] = "this machine has no data, and its two member lists differ: --join "
                                "lacks a member of ETCD_INITIAL_CLUSTER={other_list}. "
                                "Remove the setting that is out of date",
-    [STARTUP_ROW_JOINS_SOURCE] = "this machine is set to restore a copy of {repo_url}, but --join "
-                                 "leads to the cluster that it backs up ({peer_url}). "
-                                 "To create a copy, list only the new machines in CAIRN_JOIN. To "
-                                 "join that cluster, remove CAIRN_RESTORE_FROM",
-    [STARTUP_ROW_WAIT_SOURCE] =
-        "{peer_url} may belong to the cluster that CAIRN_RESTORE_FROM backs up, because {repo_url} "
-        "is empty or cannot be read. "
-        "Check that repository. To join the cluster, remove CAIRN_RESTORE_FROM",
     [STARTUP_ROW_LOST_DISK] =
         "the cluster is still running ({peer_url} responds), but this machine has no data. Replace "
         "this member "
@@ -53,46 +52,39 @@ static const char *const messages[STARTUP_ROW_COUNT] = {
         "docs/how-to/disaster-recovery.md",
     [STARTUP_ROW_PEER_STARTS_EMPTY] =
         "{peer_url} is starting a new, empty cluster, but this machine {objection}. To restore, "
-        "stop that member, remove its data directory, and check its CAIRN_RESTORE and its "
-        "repository. To create a new cluster, start once with CAIRN_RESTORE=none",
-    [STARTUP_ROW_PEER_RESTORES] =
-        "{peer_url} is restoring this cluster from a backup, but on this machine {repo_url} is "
-        "empty. Check that the file system is mounted, and set the same CAIRN_RESTORE here",
+        "stop that member, and move its data directory aside. " NEW_CLUSTER
+        ", and remove any CAIRN_RESTORE* setting",
+    [STARTUP_ROW_PEER_WAITS] = "{peer_url} waits for a restore or a bootstrap, but this machine is "
+                               "set to start without one, and {repo_url} is empty. Check that the "
+                               "file system is mounted, and give all machines the same settings",
     [STARTUP_ROW_BACKUP_EXISTS] =
         "this machine has no data, no other member responds, and {repo_url} contains a backup up "
-        "to {newest}. "
-        "{join_advice}If any member still has its disk, start or recover that member instead. To "
-        "restore the backup, set CAIRN_RESTORE=latest on every machine. To create a new cluster, "
-        "set CAIRN_BACKUP_TO to a different repository",
-    [STARTUP_ROW_REPO_EMPTY] =
-        "this machine has no data and is set to restore a backup, but {repo_url} is empty. Check "
-        "that the file "
-        "system is mounted and the URL is correct. To create a new cluster, start once with "
-        "CAIRN_RESTORE=refuse and without CAIRN_RESTORE_FROM",
+        "to {newest}. {join_advice}If any member still has its disk, mount it and start that "
+        "member instead. To restore the backup, " RESTORE_WITHOUT_JOIN ". " NEW_CLUSTER,
+    [STARTUP_ROW_SET_TO_RESTORE] =
+        "this machine has no data and is set to restore a backup, but no server restores by itself "
+        "since Cairn 0.5.0. Check the mounts. To restore, " RESTORE_WITHOUT_JOIN
+        ". To create a new cluster, remove CAIRN_RESTORE and CAIRN_RESTORE_FROM",
     [STARTUP_ROW_REPO_UNREACHABLE] =
         "this machine has no data, no other member responds, and the backup repository cannot be "
-        "read: "
-        "{repo_detail}. {join_advice}Fix access to the repository. To create a new cluster without "
-        "this check, start once with CAIRN_RESTORE=none",
+        "read: {repo_detail}. {join_advice}Fix access to the repository. " NEW_CLUSTER
+        ", or remove it",
     [STARTUP_ROW_REPO_UNUSABLE] =
         "this machine has no data, and " NO_POINT
-        "is not empty (it contains {repo_detail}). " CHECK_KEYS
-        ". To create a new cluster anyway, start once with CAIRN_RESTORE=none",
-    [STARTUP_ROW_RESTORE_ABANDONED] = "{failure}",
+        "is not empty (it contains {repo_detail}). " CHECK_KEYS ". " NEW_CLUSTER,
     [STARTUP_ROW_WAIT_SEVERAL_CLUSTERS] = "the listed machines belong to different clusters: "
                                           "{clusters}. Correct --join, or stop the wrong member",
-    [STARTUP_ROW_WAIT_RESTORE_FAILED] = "This machine joins if the others restore the cluster. Its "
-                                        "own restore failed and will be retried: {failure}",
     [STARTUP_ROW_WAIT_BACKUP_EXISTS] =
-        "{repo_url} contains a backup up to {newest}. If any member still has its disk, start or "
-        "recover that member. Otherwise run `cairnctl restore --to latest` on one machine, or set "
-        "CAIRN_RESTORE=latest on every machine",
+        "{repo_url} contains a backup up to {newest}. If any member still has its disk, mount it "
+        "and start that member. If this cluster's data is lost, run `cairnctl restore --to latest` "
+        "on one machine. " NEW_CLUSTER,
     [STARTUP_ROW_WAIT_REPO_UNREACHABLE] = "The backup repository cannot be read: {repo_detail}",
     [STARTUP_ROW_WAIT_REPO_UNUSABLE] = NO_POINT "contains {repo_detail}. " CHECK_KEYS,
     [STARTUP_ROW_WAIT_MACHINES] = "A new cluster needs all listed machines",
     [STARTUP_ROW_WAIT_REQUEST] =
         "If the cluster exists, start its members and check that their data directories are "
-        "mounted. To create it, start all listed machines and run `cairnctl bootstrap`",
+        "mounted. If its data is lost, run `cairnctl restore` with a snapshot or a backup URL. To "
+        "create it, start all listed machines and run `cairnctl bootstrap`",
 };
 
 /* `at` points to an opening brace. */
@@ -113,10 +105,9 @@ static const char *value_of(const char *at, const struct startup_facts *f,
         {"{peer_url}", d->peer_url},
         {"{clusters}", d->clusters},
         {"{failure}", d->failure},
-        {"{join_advice}", f->is_existing_cluster ? STARTUP_JOIN_ADVICE ". " : ""},
-        {"{objection}", f->mode == STARTUP_MODE_RESTORE
-                            ? "is set to restore a backup"
-                            : "does not see an empty backup repository"},
+        {"{join_advice}", f->is_existing_cluster ? JOIN_ADVICE : ""},
+        {"{objection}", f->is_set_to_restore ? "is set to restore a backup"
+                                             : "does not see an empty backup repository"},
     };
     size_t i = 0;
     while (strncmp(at, values[i][0], strlen(values[i][0])) != 0) {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * The HTTP and gRPC handlers of a machine while it restores or waits to join. Only members may read /cairn/restore
+ * The HTTP and gRPC handlers of a machine while it waits. Only members may read /cairn/restore
  * (peer/access.h).
  */
 #include <string.h>
@@ -28,7 +28,7 @@ static void add_urls(struct strv *out, const struct strv *urls)
     }
 }
 
-/* The members of --initial-cluster and, once the backup has been read, those of the backup. */
+/* The members of --join and of the staged cluster. */
 static void member_urls(void *arg, struct strv *out)
 {
     const struct startup *st = arg;
@@ -50,13 +50,13 @@ static void on_restore(void *arg, struct net_http_req *req)
 {
     struct startup *st = arg;
     struct buf out = BUF_INIT, markers = BUF_INIT;
-    struct restore_barrier_status status = {.name = slice_cstr(st->member->name)};
+    struct machine_status status = {.name = slice_cstr(st->member->name)};
     if (!peer_access_check(&st->access, req)) {
         return;
     }
     if (st->is_staged) {
         status = st->staged;
-    } else if (st->facts.has_join_list) {
+    } else {
         status.plan.members = slice_cstr(st->member->initial_cluster);
         status.nonce = st->nonce;
         status.problem = buf_slice(&st->problem);
@@ -74,10 +74,8 @@ static void on_restore(void *arg, struct net_http_req *req)
         status.learners = buf_slice(&st->learners);
     }
     status.request_nonce = st->request_nonce;
-    status.objects_done = st->objects_done;
-    status.objects_total = st->objects_total;
-    restore_barrier_status_encode(&status, &out);
-    respond(req, is_empty ? 200 : BARRIER_STATUS_NOT_EMPTY, "text/plain; charset=utf-8",
+    machine_status_encode(&status, &out);
+    respond(req, is_empty ? 200 : MACHINE_STATUS_NOT_EMPTY, "text/plain; charset=utf-8",
             buf_slice(&out));
     buf_deinit(&markers);
     buf_deinit(&out);
@@ -86,7 +84,7 @@ static void on_restore(void *arg, struct net_http_req *req)
 /* The other members take status 404 as the sign of etcd. */
 static void on_peer_request(void *arg, struct net_http_req *req)
 {
-    if (slice_equal_cstr(net_http_path(req), BARRIER_STATUS_PATH)) {
+    if (slice_equal_cstr(net_http_path(req), MACHINE_STATUS_PATH)) {
         on_restore(arg, req);
     } else {
         respond(req, 503, "text/plain; charset=utf-8", SLICE_LIT("it waits for its cluster\n"));
@@ -105,7 +103,7 @@ static const char *failed_check(const struct startup *st)
     if (st->is_unusable) {
         return "data";
     }
-    return st->is_restoring || st->facts.marker != STARTUP_UNMARKED ? "restore" : "join";
+    return st->facts.marker != STARTUP_UNMARKED ? "restore" : "join";
 }
 
 static void on_ready(void *arg, struct net_http_req *req)
@@ -122,9 +120,6 @@ static const char *health_reason(const struct startup *st)
 {
     if (st->is_unusable) {
         return "DATA UNUSABLE";
-    }
-    if (st->is_restoring) {
-        return "RESTORING";
     }
     bool is_alone = st->has_polled && st->facts.peers < STARTUP_PEERS_RUNNING;
     return is_alone ? "NO CLUSTER" : conditions[CONDITION_JOINING].reason;
@@ -144,8 +139,7 @@ static void on_call(void *arg, struct grpc_error *e)
 {
     struct startup *st = arg;
     const char *status = buf_cstr(&st->status);
-    grpc_error_set(e, GRPC_UNAVAILABLE, "%s %.*s",
-                   err_text(st->is_restoring ? ERR_RPC_RESTORING : ERR_RPC_JOINING),
+    grpc_error_set(e, GRPC_UNAVAILABLE, "%s %.*s", err_text(ERR_RPC_JOINING),
                    (int)strcspn(status, ";"), status);
 }
 
@@ -193,13 +187,12 @@ int startup_listen(struct startup *st)
     if (st->net != NULL) {
         return 0;
     }
+    ensure(st->facts.has_join_list);
     st->is_net_stopped = false;
     st->grpc =
         grpc_server_create(st->env, &(struct grpc_server_options){.unknown_method_error = on_call,
                                                                   .unknown_method_arg = st});
-    if (st->facts.has_join_list) {
-        grpc_server_add(st->grpc, &bootstrap_method, 1, st);
-    }
+    grpc_server_add(st->grpc, &bootstrap_method, 1, st);
     const struct net_server_options o = {
         .env = st->env, .grpc = st->grpc, .quota = {.connections_max = CONNECTIONS_MAX}};
     const struct net_http_handler health_handlers[STARTUP_HEALTH_HANDLERS] = {
@@ -214,7 +207,7 @@ int startup_listen(struct startup *st)
     st->net = net_server_create(&o);
     /* etcd's Go client does not retry a rejected write elsewhere. A sole machine's clients have no
      * other endpoint, so they get the error, which explains the wait. */
-    if (st->facts.has_join_list && strchr(st->member->initial_cluster, ',') != NULL) {
+    if (strchr(st->member->initial_cluster, ',') != NULL) {
         net_server_withdraw(st->net);
     }
     return node_listen_early(st->options.config, st->net, &st->peer_handler, st->health_handlers,

@@ -6,7 +6,6 @@
 #define STARTUP_INTERNAL_H
 
 #include "startup/startup.h"
-#include "startup/barrier.h"
 #include "startup/decide.h"
 #include "env/data_dir.h"
 #include "net/http_request.h"
@@ -16,6 +15,7 @@
 
 enum {
     STARTUP_HEALTH_HANDLERS = 3,
+    STARTUP_PEERS_MAX = 64,
     STARTUP_POLL_PERIOD_MS = 1000, /* between two polls of the peers */
     STARTUP_LIST_PERIOD_MS = 5000, /* between two listings of the repository */
 };
@@ -40,16 +40,23 @@ struct startup_live_peer {
         added_settings; /* from cluster_query_added_settings; NULL: `member add` has not named us */
 };
 
+enum startup_peer_state {
+    STARTUP_PEER_UNREACHABLE,
+    STARTUP_PEER_FORBIDDEN, /* does not accept this machine as a member */
+    STARTUP_PEER_WAITING,   /* has no data */
+    STARTUP_PEER_RUNNING,
+    STARTUP_PEER_MARKED, /* takes part in a `cairnctl restore` */
+};
+
 /* Another machine, and the result of its last poll. */
 struct startup_peer {
     struct startup *owner;
     struct net_request_handle *request;
     char *name;
     struct strv urls;
-    enum restore_barrier_role role;
-    enum restore_barrier_peer_state state;
+    enum startup_peer_state state;
     struct buf body; /* its /cairn/restore response; `status` borrows from it */
-    struct restore_barrier_status status;
+    struct machine_status status;
     struct restore_markers markers; /* from `status` */
     struct slice reported_name;     /* this and the next: also if `status` was discarded */
     struct restore_machine machine;
@@ -78,45 +85,27 @@ struct startup {
     struct buf stored;  /* see struct startup_details */
     struct buf *error;  /* why the startup fails */
     struct buf reason;  /* why it waits */
-    struct buf failure; /* of the database, or of the last restore or bootstrap */
+    struct buf failure; /* of the database, or of the last bootstrap */
 
-    /* The parsed --restore. */
-    struct backup_target target;
-    uint32_t timeline;   /* from --restore; 0: the newest */
-    struct buf settings; /* all settings that the plan depends on */
-
-    /* The repositories. */
-    bool has_restore_from;  /* the new members are those of --initial-cluster */
-    bool is_clone;          /* the source is not --backup-to, and its cluster may be running */
+    /* The repository. */
     struct buf repo_newest; /* this and the next: see struct startup_details */
     struct buf repo_detail;
     uint64_t repo_refresh_ms; /* when they and facts.repo become outdated */
     struct backup_fetch fetch;
-    struct backup_fetch destination; /* store is NULL unless a clone has --backup-to */
-    struct cms_key *key;             /* NULL: none, or not needed yet */
     struct backup_timeline_info *timelines;
     size_t timeline_count;
-    int64_t min_start_revision;                  /* above all timelines and reservations */
-    uint32_t destination_timeline;               /* highest number in the destination; 0: none */
-    bool is_writable;                            /* the write probe has succeeded */
-    struct backup_timeline_info end_at_download; /* at the start of the download */
-    struct backup_timeline_info last_end;        /* its current end, unchanged since last_end_ms */
-    uint64_t last_end_ms;
-    uint64_t listed_ms;
+    int64_t min_start_revision; /* above all timelines and reservations */
 
-    /* The staged member and its plan. */
+    /* The staged member of a new cluster, and its plan. */
     bool is_staged;
-    bool is_resumed; /* this process has staged the member, or has checked it */
     struct buf plan;
-    struct restore_barrier_status staged; /* borrows from `plan` */
+    struct machine_status staged; /* borrows from `plan` */
 
     /* With --join. */
-    bool is_restoring;      /* false: it waits to join */
-    uint64_t request_nonce; /* see restore_barrier_status */
+    uint64_t request_nonce; /* see machine_status */
     unsigned failures;
     uint64_t retry_at_ms;
-    struct buf backup_members; /* of an abandoned restore; polled while one of them responds */
-    uint64_t nonce;            /* see restore_barrier_status, also for `problem` */
+    uint64_t nonce; /* see machine_status, also for `problem` */
     struct buf problem;
     struct buf refusal;      /* the problem of any machine, for cairnpb.Bootstrap/Start */
     uint64_t request_end_ms; /* until then, a bootstrap request is pending */
@@ -126,16 +115,16 @@ struct startup {
     struct restore_markers markers;
     struct restore_marker marker; /* the one that holds this machine; cluster_id 0: none */
     struct restore_position position;
-    struct buf voters, learners; /* see restore_barrier_status */
+    struct buf voters, learners; /* see machine_status */
     struct strv machines; /* in the command: all that it polls, as NAME=URL, this one first */
 
-    struct startup_peer peers[BARRIER_MEMBERS_MAX];
+    struct startup_peer peers[STARTUP_PEERS_MAX];
     size_t peer_count;
     size_t requests_in_flight;
     struct startup_live_peer live; /* the best informed of the running peers */
 
     struct net_server *net; /* NULL: not listening */
-    /* has only cairnpb.Bootstrap, with --join; lets HTTP/2 clients reach the health handlers */
+    /* has only cairnpb.Bootstrap; lets HTTP/2 clients reach the health handlers */
     struct grpc_server *grpc;
     bool is_net_stopped;
     struct net_http_handler peer_handler;
@@ -143,8 +132,6 @@ struct startup {
     struct net_http_handler health_handlers[STARTUP_HEALTH_HANDLERS];
     struct buf status; /* progress text for /readyz and gRPC errors */
     uint64_t reported_ms;
-    uint64_t objects_done; /* download progress */
-    uint64_t objects_total;
 };
 
 /* Runs the loop until startup_wake. May return earlier, so callers check their condition
@@ -166,13 +153,6 @@ static inline void startup_pause(struct startup *st, uint64_t ms)
     st->options.wait.pause(st->options.wait.arg, ms);
 }
 
-/* Returns the repository that holds the reservations, which is the one that the next restore will
- * read. */
-static inline struct backup_fetch *startup_reservation_repo(struct startup *st)
-{
-    return st->destination.store != NULL ? &st->destination : &st->fetch;
-}
-
 /* Returns 64 random bits. */
 static inline uint64_t startup_random(const struct startup *st)
 {
@@ -181,17 +161,11 @@ static inline uint64_t startup_random(const struct startup *st)
     return n;
 }
 
-/* Returns true if the staged member belongs to a new cluster and not to a restored one. */
-static inline bool startup_is_bootstrapping(const struct startup *st)
-{
-    return st->is_staged && st->staged.token.len > 0;
-}
-
 /* run.c */
 /* Creates the state. The arguments are those of startup_run. */
 struct startup *startup_create(const struct startup_options *options, struct startup_result *out,
                                struct buf *error);
-/* Stops listening, closes the repositories and frees the state. */
+/* Stops listening, closes the repository and frees the state. */
 void startup_destroy(struct startup *st);
 /* Publishes st->status. Returns false if the last report is too recent. */
 bool startup_status_report(struct startup *st, const char *prefix);
@@ -199,15 +173,14 @@ bool startup_status_report(struct startup *st, const char *prefix);
 MUST_USE int startup_poll_pause(struct startup *st);
 
 /* observe.c */
-/* Parses the restore settings, opens the repositories and loads the staged plan, once the machine
- * is known to have no data. */
-MUST_USE int startup_prepare(struct startup *st, bool has_plan);
+/* Opens the repository, once the machine is known to have no data. */
+MUST_USE int startup_prepare(struct startup *st);
 /* Updates the facts about the peers and the repository. Fails only if it cannot listen. */
 MUST_USE int startup_observe(struct startup *st);
 /* Reads the state of the repository, if that is due or `is_urgent`. Returns whether it did. */
 bool startup_repository_refresh(struct startup *st, bool is_urgent);
 /* Closes what startup_prepare has opened, if anything. */
-void startup_repositories_close(struct startup *st);
+void startup_repository_close(struct startup *st);
 
 /* marked.c */
 /* Returns the member's directories, with the staging directory of `cairnctl restore`. */
@@ -232,24 +205,6 @@ void startup_resync(struct startup *st);
 /* Adds to st->failure, the error of an unusable database, how a resync could still succeed. */
 void startup_resync_advise(struct startup *st);
 
-/* restore.c */
-/* The progress callback of st->fetch. */
-void startup_on_progress(void *arg, size_t done, size_t count);
-/* Listens and stages the backup. Returns as startup_staging_ended does. */
-MUST_USE int startup_restore(struct startup *st);
-/* Takes the result of staging a member. With --join a failure is retried later, and 0 returned. */
-MUST_USE int startup_staging_ended(struct startup *st, int err);
-/* Adopts the member that an earlier start has staged. Fails as startup_pin_check does. */
-MUST_USE int startup_plan_resume(struct startup *st);
-/* Collects the inputs of the barrier. The result points into `peers` and into the last poll. */
-struct restore_barrier startup_barrier_of(const struct startup *st,
-                                          struct restore_barrier_peer peers[BARRIER_MEMBERS_MAX]);
-/* One poll at the barrier. Returns ERR_AGAIN, and fills the empty `error`, to keep waiting.
- * Returns 0 if the member may start, or is no longer staged. */
-MUST_USE int startup_restore_step(struct startup *st, struct buf *error);
-/* Moves the staged member into place, unless data has appeared. */
-MUST_USE int startup_activate(struct startup *st);
-
 /* admission.c */
 /* Returns true, and configures the driver, if the leader admits the machine. Otherwise fills
  * st->reason. */
@@ -264,29 +219,23 @@ bool startup_bootstrap_take_request(struct startup *st);
 bool startup_bootstrap_is_proposed(const struct startup *st);
 /* Updates st->problem, st->refusal and the facts about a bootstrap from the last observation. */
 void startup_bootstrap_assess(struct startup *st, bool is_requested);
-/* Stages a new cluster. The reason for a failure is in st->error. */
-MUST_USE int startup_bootstrap_stage(struct startup *st);
-/* startup_restore_step for a new cluster. With ERR_AGAIN, the member may have been discarded. */
-MUST_USE int startup_bootstrap_step(struct startup *st, struct buf *error);
+/* Stages a new cluster. After a failure, the machine opposes a bootstrap for a while. */
+void startup_bootstrap_stage(struct startup *st);
+/* Adopts the new cluster that an earlier start has staged, if any. Fails as startup_pin_check does,
+ * or if the plan cannot be read. */
+MUST_USE int startup_bootstrap_resume(struct startup *st);
+/* One poll at the barrier. Returns 0 when the machine has data, and ERR_AGAIN, with st->reason, to
+ * keep waiting. In that case, the staged member may have been discarded. */
+MUST_USE int startup_bootstrap_step(struct startup *st);
 
 /* stage.c */
-/* Sets st->plan and st->staged, for a member that is not staged yet. The reason for a failure is in
- * st->error. */
-MUST_USE int startup_plan_set(struct startup *st, const struct restore_barrier_status *status);
 /* Builds the staged directory on the worker pool, and writes `origin`, which may be NULL, and
  * st->plan. The reason for a failure is in st->error. */
 MUST_USE int startup_directory_build(struct startup *st, const struct restore_conf *conf,
                                      const struct backup_origin *origin);
-/* Lists the repositories, and updates timelines, min_start_revision and destination_timeline. */
-MUST_USE int startup_list(struct startup *st, struct buf *error);
-/* Downloads the target, stages the member and sets is_staged. On failure nothing stays staged, and
- * st->error has the reason. */
-MUST_USE int startup_stage(struct startup *st, struct backup_target target);
 /* Returns ERR_VERSION, with the reason in st->error, if the member's pinned compatibility version
  * cannot run on the database `file`. */
 MUST_USE int startup_pin_check(struct startup *st, const char *file);
-/* restore_staging_begin, after the leftovers of failed starts are removed. */
-MUST_USE int startup_staging_begin(struct startup *st, char **out_file);
 /* Removes the staged directory, and the data directory if this start created it. */
 void startup_discard(struct startup *st);
 

@@ -5,7 +5,6 @@
 #include <inttypes.h>
 #include <stdarg.h>
 
-#include "backup/recovery/restored_cluster.h"
 #include "membership/initial_cluster.h"
 #include "startup/manual_restore_internal.h"
 
@@ -14,7 +13,6 @@ enum {
     QUIET_POLLS = 15,   /* before a slow restart is reported */
     RESTART_POLLS = 75, /* before an unreachable machine is reported; a restart takes fewer */
     LOCK_TRIES = 10,    /* the server holds the lock only briefly */
-    REPOSITORY_TIMEOUT_MS = 15000,
 };
 
 void manual_print(const struct manual_restore *m, const char *format, ...)
@@ -55,10 +53,10 @@ static int machines_add(struct startup *st, struct slice list)
             machine_add(&st->machines, ic.items[i].name, ic.items[i].urls.items[0]);
         }
     }
-    if (err == 0 && st->machines.count > BARRIER_MEMBERS_MAX) {
+    if (err == 0 && st->machines.count > STARTUP_PEERS_MAX) {
         buf_printf(st->error,
                    "the member lists name more than %d machines. Check CAIRN_JOIN on each",
-                   BARRIER_MEMBERS_MAX);
+                   STARTUP_PEERS_MAX);
         err = ERR_LIMIT;
     }
     initial_cluster_deinit(&ic);
@@ -74,7 +72,7 @@ int manual_poll(struct manual_restore *m)
         polled = st->machines.count;
         startup_poll_peers(st);
         for (size_t i = 0; err == 0 && i < st->peer_count; i++) {
-            const struct restore_barrier_status *s = &st->peers[i].status;
+            const struct machine_status *s = &st->peers[i].status;
             m->unlinked_revision = u64_max(m->unlinked_revision, st->peers[i].unlinked_revision);
             err = machines_add(st, s->plan.members);
             err = err != 0 ? err : machines_add(st, s->voters);
@@ -91,7 +89,7 @@ bool manual_is_excluded(const struct manual_restore *m, const char *name, const 
 
 bool manual_is_marked(const struct manual_restore *m, const struct startup_peer *peer)
 {
-    return peer->state == BARRIER_PEER_MARKED &&
+    return peer->state == STARTUP_PEER_MARKED &&
            restore_markers_current(&peer->markers).cluster_id == m->marker.cluster_id;
 }
 
@@ -110,18 +108,40 @@ static int lock_take(struct manual_restore *m)
     return err;
 }
 
+static void on_progress(void *startup, size_t done, size_t count)
+{
+    struct startup *st = startup;
+    buf_clear(&st->status);
+    buf_printf(&st->status, "restoring from the backup, %zu of %zu objects", done, count);
+    (void)startup_status_report(st, "");
+}
+
+static void fetch_configure(const struct manual_restore *m)
+{
+    const struct manual_restore_options *o = m->options;
+    const char *encrypt_to = o->member.config->backup_encrypt_to;
+    struct backup_fetch *f = &m->st->fetch;
+    f->key = o->other_store == NULL ? o->key : NULL;
+    f->allows_plaintext = o->allows_plaintext;
+    f->trust.allows_unauthenticated = o->allows_unauthenticated;
+    /* A cluster that encrypts its backup expects an encrypted one, even without the private key. */
+    f->trust.requires_encryption =
+        encrypt_to != NULL && encrypt_to[0] != '\0' && !o->allows_plaintext;
+    f->disk_free = o->disk_free;
+    f->on_progress = on_progress;
+    f->arg = m->st;
+}
+
 int manual_open(struct manual_restore *m, const struct manual_restore_options *o, struct buf *error)
 {
-    static const struct backup_setting_names names = {
-        "CAIRN_BACKUP_AUTH_KEY_FILE", "--allow-unauthenticated", "--allow-plaintext"};
     struct startup_options member = o->member;
-    member.replaced_list = member.restore = member.restore_from = member.key_file = "";
+    member.replaced_list = "";
     *m = (struct manual_restore){.options = o};
     struct startup *st = m->st = startup_create(&member, &m->unused_result, error);
     ensure(st->facts.has_join_list);
     st->staging = startup_manual_staging(st);
-    if (member.without[0] != '\0') {
-        strv_split(&m->without, member.without, ',');
+    if (o->without[0] != '\0') {
+        strv_split(&m->without, o->without, ',');
     }
     machine_add(&st->machines, st->member->name, member.peer_urls->items[0]);
     int err = manual_own_server_check(m);
@@ -129,12 +149,19 @@ int manual_open(struct manual_restore *m, const struct manual_restore_options *o
         return err;
     }
     err = machines_add(st, slice_cstr(st->member->initial_cluster));
-    err = err != 0 ? err : startup_prepare(st, false);
-    st->fetch.key = o->other_store == NULL ? o->key : NULL;
-    st->fetch.key_setting = "--backup-key";
-    st->fetch.setting_names = &names;
-    err = err != 0 ? err : lock_take(m);
-    return err != 0 ? err : startup_marker_inspect(st);
+    if (err != 0) {
+        return err;
+    }
+    err = startup_prepare(st);
+    if (err != 0) {
+        return err;
+    }
+    fetch_configure(m);
+    err = lock_take(m);
+    if (err != 0) {
+        return err;
+    }
+    return startup_marker_inspect(st);
 }
 
 void manual_close(struct manual_restore *m)
@@ -187,7 +214,7 @@ int manual_discard_confirm(struct manual_restore *m)
 int manual_server_start(struct manual_restore *m)
 {
     const struct startup_peer *self = &m->st->peers[0];
-    bool has_member = self->state == BARRIER_PEER_RUNNING || self->unlinked_revision != 0;
+    bool has_member = self->state == STARTUP_PEER_RUNNING || self->unlinked_revision != 0;
     if (m->has_started_server) {
         return 0;
     }
@@ -314,7 +341,7 @@ static void votes_count(struct manual_restore *m, size_t count, bool shows_failu
         } else if (i < count && !manual_is_excluded(m, p->name, p->urls.items[0])) {
             strv_add(&missing, slice_cstr(p->name));
             if (shows_failures &&
-                (p->state == BARRIER_PEER_UNREACHABLE || p->state == BARRIER_PEER_FORBIDDEN)) {
+                (p->state == STARTUP_PEER_UNREACHABLE || p->state == STARTUP_PEER_FORBIDDEN)) {
                 buf_printf(&failures, "\n  %s (%s): %s.", p->name, p->urls.items[0],
                            buf_cstr(&p->failure));
             }
@@ -393,25 +420,10 @@ static int server_await(struct manual_restore *m, bool is_marked)
 
 /* ---- restore --cancel ---- */
 
-void manual_reservation_release(const struct manual_restore *m)
-{
-    const struct backup_reservation r = {.start_revision = (int64_t)m->marker.start_revision,
-                                         .member = BACKUP_RESERVATION_MANUAL};
-    struct backup_fetch fetch = m->st->fetch;
-    fetch.call.timeout_ms = REPOSITORY_TIMEOUT_MS;
-    if (r.start_revision != 0 && fetch.store != NULL && !backup_reservation_release(&fetch, &r)) {
-        manual_print(m,
-                     "Warning: cannot delete " BACKUP_RESERVATION_PREFIX "%019" PRId64
-                     "-* in %s. If it exists, delete it, because it stops automatic restores.",
-                     r.start_revision, fetch.store->url);
-    }
-}
-
 /* Cancels m->marker, an undecided restore of this machine. */
 static int undecided_cancel(struct manual_restore *m)
 {
     startup_discard(m->st);
-    manual_reservation_release(m);
     m->marker.phase = RESTORE_CANCELED;
     return manual_marker_save(m);
 }
@@ -454,7 +466,7 @@ int manual_restore_cancel(const struct manual_restore_options *o, struct buf *er
                      "Canceled the restore %" PRIx64
                      ". Each machine returns to its previous state when it reaches this one.",
                      m.marker.cluster_id);
-        err = m.st->peers[0].state == BARRIER_PEER_UNREACHABLE ? manual_server_start(&m) : 0;
+        err = m.st->peers[0].state == STARTUP_PEER_UNREACHABLE ? manual_server_start(&m) : 0;
     }
     err = err != 0 ? err : server_await(&m, false);
     manual_close(&m);

@@ -28,10 +28,10 @@ enum restore_question {
 
 /* All pointers are borrowed for the call. Unset strings are "". Callbacks receive member.arg. */
 struct manual_restore_options {
-    /* `without` and `start_revision` are the command's flags, and on_status prints a line. The other
-     * strings and the functions that open a member are ignored. */
+    /* Its on_status prints a line. The functions that open a member are ignored. */
     struct startup_options member;
-    uint64_t wait_ms; /* limit of each wait for other machines */
+    const char *without; /* comma-separated names or peer URLs of lost machines */
+    uint64_t wait_ms;    /* limit of each wait for other machines */
     /* Starts this machine's server, unless it runs. Need not wait for it. */
     int (*start)(void *arg, struct buf *error);
     /* Asks a question, after the facts were printed. Returns 0 for yes, ERR_REJECTED for no, and
@@ -52,7 +52,10 @@ struct manual_restore_options {
     uint64_t request_hash;     /* equal for a repeated command, and only for that */
     bool only_resumes;         /* fail instead of beginning a restore */
     bool skips_hash_check, drops_leases, is_dry_run;
-    offline_clone_fn *clone; /* may be NULL */
+    bool allows_plaintext, allows_unauthenticated;
+    int64_t start_revision;                                  /* of the new cluster; 0: automatic */
+    offline_clone_fn *clone;                                 /* may be NULL */
+    int (*disk_free)(const char *path, uint64_t *out_bytes); /* as in struct backup_fetch */
 };
 
 /* Coordinates a restore, until all machines vote in the new cluster. */

@@ -81,8 +81,6 @@ MUST_USE int manual_wait(struct manual_restore *m);
 bool manual_is_quorum_lost(const struct manual_restore *m, const struct startup_peer *reporter);
 /* Waits until the first `count` machines, unless excluded, vote in the marker's cluster, and prints the result. */
 MUST_USE int manual_votes_await(struct manual_restore *m, size_t count);
-/* Withdraws the reservation of an uncommitted m->marker, which would stop an automatic restore. */
-void manual_reservation_release(const struct manual_restore *m);
 
 /* restore_checks.c */
 /* Polls this machine's server, and fails if it runs with another name, list or directory. */

@@ -65,7 +65,7 @@ void startup_position_read(struct startup *st)
     if (m.revision == 0 && backup_origin_load(dirs.disk, dirs.data_dir, &origin) == 0) {
         st->position.revision = (uint64_t)origin.start_revision; /* of an earlier restore */
     }
-    restore_barrier_members_append(&m.members, &st->voters, &st->learners);
+    machine_status_members_append(&m.members, &st->voters, &st->learners);
     offline_member_close(&m);
     buf_deinit(&cause);
 }
@@ -155,16 +155,14 @@ struct restore_marker startup_marker_of_coordinator(const struct startup_peer *p
 {
     struct restore_marker m = restore_markers_current(&peer->markers);
     bool is_coordinator =
-        peer->state == BARRIER_PEER_MARKED && strcmp(m.coordinator, peer->name) == 0;
+        peer->state == STARTUP_PEER_MARKED && strcmp(m.coordinator, peer->name) == 0;
     return is_coordinator ? m : (struct restore_marker){0};
 }
 
-/* A clone with an outdated list must not follow a restore of its source. */
 static bool may_mark_itself(const struct startup *st, const struct restore_marker *offered)
 {
     bool is_coordinator = strcmp(st->marker.coordinator, st->member->name) == 0;
-    return st->facts.has_join_list && !startup_has_data(st->facts.state) && !st->has_restore_from &&
-           !is_coordinator &&
+    return st->facts.has_join_list && !startup_has_data(st->facts.state) && !is_coordinator &&
            (st->marker.cluster_id == 0 || st->marker.cluster_id == offered->supersedes);
 }
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Polls the other machines. A restoring machine responds at /cairn/restore, and a running member at
+ * Polls the other machines. A waiting machine responds at /cairn/restore, and a running member at
  * /members.
  *
  * Invariant: each peer completes a poll once, and the peer list does not change during a poll.
@@ -40,24 +40,20 @@ static bool has_peer(const struct startup *st, const char *name)
     return has;
 }
 
-static void peers_add(struct startup *st, const char *cluster, enum restore_barrier_role role)
+static void peers_add(struct startup *st, const char *cluster)
 {
     struct initial_cluster ic = {0};
-    struct strv lost = {0};
-    strv_split(&lost, role == BARRIER_ROLE_LISTED ? st->options.without : "", ',');
     if (initial_cluster_parse(cluster, &ic, NULL) == 0) {
-        for (size_t i = 0; i < ic.count && st->peer_count < BARRIER_MEMBERS_MAX; i++) {
+        for (size_t i = 0; i < ic.count && st->peer_count < STARTUP_PEERS_MAX; i++) {
             if ((st->machines.count > 0 || !has_peer(st, ic.items[i].name)) &&
                 ic.items[i].urls.count > 0) {
                 struct startup_peer *peer = &st->peers[st->peer_count++];
                 *peer = (struct startup_peer){.owner = st};
-                peer->role = strv_contains(&lost, ic.items[i].name) ? BARRIER_ROLE_OTHER : role;
                 peer->name = mem_strdup(ic.items[i].name);
                 strv_copy(&peer->urls, &ic.items[i].urls);
             }
         }
     }
-    strv_deinit(&lost);
     initial_cluster_deinit(&ic);
 }
 
@@ -104,7 +100,7 @@ static void find_added_settings(struct startup_peer *peer, const struct membersh
 static void members_note(struct startup_peer *peer, uint64_t cluster_id,
                          const struct membership *ms)
 {
-    peer->state = BARRIER_PEER_RUNNING;
+    peer->state = STARTUP_PEER_RUNNING;
     peer->live = (struct startup_live_peer){.url = peer->urls.items[0], .cluster_id = cluster_id};
     for (size_t i = 0; i < ms->count; i++) {
         const struct member *m = &ms->members[i];
@@ -123,7 +119,7 @@ static void members_note(struct startup_peer *peer, uint64_t cluster_id,
 static void on_members(void *arg, const struct net_response *a)
 {
     struct startup_peer *peer = arg;
-    ensure(peer->state == BARRIER_PEER_UNREACHABLE);
+    ensure(peer->state == STARTUP_PEER_UNREACHABLE);
     struct membership ms;
     if (a->err != 0 || a->status != 200 || a->cluster_id == 0 ||
         member_list_parse(a->body, &ms) != 0) {
@@ -157,34 +153,34 @@ static void on_members(void *arg, const struct net_response *a)
 static void on_status(void *arg, const struct net_response *a)
 {
     struct startup_peer *peer = arg;
-    ensure(peer->state == BARRIER_PEER_UNREACHABLE);
+    ensure(peer->state == STARTUP_PEER_UNREACHABLE);
     if (a->err != 0 || a->status == 403) {
-        peer->state = a->err != 0 ? BARRIER_PEER_UNREACHABLE : BARRIER_PEER_FORBIDDEN;
+        peer->state = a->err != 0 ? STARTUP_PEER_UNREACHABLE : STARTUP_PEER_FORBIDDEN;
         autopilot_failure_describe(a, &peer->failure);
         poll_done(peer);
         return;
     }
-    if ((a->status != 200 && a->status != BARRIER_STATUS_NOT_EMPTY) ||
-        a->body.len > BARRIER_STATUS_BYTES_MAX) {
+    if ((a->status != 200 && a->status != MACHINE_STATUS_NOT_EMPTY) ||
+        a->body.len > MACHINE_STATUS_BYTES_MAX) {
         request_start(peer, "/members", on_members);
         return;
     }
     buf_append_slice(&peer->body, a->body);
-    bool is_valid = restore_barrier_status_decode(buf_slice(&peer->body), &peer->status) == 0 &&
+    bool is_valid = machine_status_decode(buf_slice(&peer->body), &peer->status) == 0 &&
                     slice_equal_cstr(peer->status.name, peer->name) &&
                     restore_markers_decode(peer->status.markers, &peer->markers) == 0;
     peer->reported_name = peer->status.name;
     if (!is_valid) {
-        peer->status = (struct restore_barrier_status){0};
+        peer->status = (struct machine_status){0};
     }
     peer->machine = peer->status.machine;
     if (peer->status.has_lost_files) { /* it does not serve, so it counts as silent */
         peer->unlinked_revision = peer->status.position.revision;
-        peer->status = (struct restore_barrier_status){0};
+        peer->status = (struct machine_status){0};
         peer->markers = (struct restore_markers){0};
         buf_append_cstr(&peer->failure, "its data files were removed or replaced while it ran");
     } else if (peer->status.is_marked) {
-        peer->state = BARRIER_PEER_MARKED;
+        peer->state = STARTUP_PEER_MARKED;
         buf_printf(&peer->failure, "waits for the restore %" PRIx64,
                    restore_markers_current(&peer->markers).cluster_id);
     } else if (peer->status.is_unusable) {
@@ -193,7 +189,7 @@ static void on_status(void *arg, const struct net_response *a)
         request_start(peer, "/members", on_members);
         return;
     } else if (is_valid) {
-        peer->state = BARRIER_PEER_WAITING;
+        peer->state = STARTUP_PEER_WAITING;
     } else {
         buf_append_cstr(&peer->failure, "a machine with another name responds there");
     }
@@ -231,12 +227,10 @@ static void facts_summarize(struct startup *st)
     struct startup_facts *f = &st->facts;
     size_t empty = 0;
     bool has_other_cluster = false;
-    f->is_plan_running = false;
     for (size_t i = 0; i < st->peer_count; i++) {
         const struct startup_live_peer *l = &st->peers[i].live;
-        empty += st->peers[i].state == BARRIER_PEER_WAITING;
+        empty += st->peers[i].state == STARTUP_PEER_WAITING;
         has_other_cluster |= l->url != NULL && l->cluster_id != st->live.cluster_id;
-        f->is_plan_running |= l->url != NULL && l->cluster_id == st->staged.plan.cluster_id;
     }
     if (st->live.url != NULL) {
         f->peers = has_other_cluster ? STARTUP_PEERS_SEVERAL_CLUSTERS : STARTUP_PEERS_RUNNING;
@@ -256,13 +250,9 @@ static void peers_add_configured(struct startup *st)
     struct buf members = BUF_INIT;
     if (st->is_staged) {
         buf_append_slice(&members, st->staged.plan.members);
-        peers_add(st, buf_cstr(&members), BARRIER_ROLE_PLANNED);
+        peers_add(st, buf_cstr(&members));
     }
-    peers_add(st, st->member->initial_cluster,
-              st->facts.has_join_list ? BARRIER_ROLE_LISTED : BARRIER_ROLE_OTHER);
-    if (!st->is_staged && st->backup_members.len > 0) {
-        peers_add(st, buf_cstr(&st->backup_members), BARRIER_ROLE_OTHER);
-    }
+    peers_add(st, st->member->initial_cluster);
     buf_deinit(&members);
 }
 
@@ -273,11 +263,11 @@ void startup_poll_peers(struct startup *st)
         peers_add_configured(st);
     }
     for (size_t i = 0; i < st->machines.count; i++) {
-        peers_add(st, st->machines.items[i], BARRIER_ROLE_LISTED);
+        peers_add(st, st->machines.items[i]);
     }
     st->requests_in_flight = st->peer_count;
     for (size_t i = 0; i < st->peer_count; i++) {
-        request_start(&st->peers[i], BARRIER_STATUS_PATH, on_status);
+        request_start(&st->peers[i], MACHINE_STATUS_PATH, on_status);
     }
     while (st->requests_in_flight > 0) {
         startup_wait(st);
@@ -311,7 +301,7 @@ void startup_peers_details(const struct startup *st, struct buf *clusters,
     d->added_settings = live->added_settings;
     for (size_t i = 0; i < st->peer_count; i++) {
         const struct startup_peer *p = &st->peers[i];
-        if (d->peer_url == NULL && p->state == BARRIER_PEER_WAITING) {
+        if (d->peer_url == NULL && p->state == STARTUP_PEER_WAITING) {
             d->peer_url = p->urls.items[0];
         }
         if (clusters->len == 0 && p->live.url != NULL && p->live.cluster_id != live->cluster_id) {

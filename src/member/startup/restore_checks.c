@@ -60,8 +60,8 @@ static bool is_same_list(const char *own, struct slice reported)
 {
     struct buf text = BUF_INIT;
     buf_append_slice(&text, reported);
-    bool is_same = initial_cluster_overlap(own, buf_cstr(&text)) == INITIAL_OVERLAP_ALL &&
-                   initial_cluster_overlap(buf_cstr(&text), own) == INITIAL_OVERLAP_ALL;
+    bool is_same = initial_cluster_is_subset(own, buf_cstr(&text)) &&
+                   initial_cluster_is_subset(buf_cstr(&text), own);
     buf_deinit(&text);
     return is_same;
 }
@@ -210,8 +210,7 @@ static int peer_check(const struct manual_restore *m, const struct startup_peer 
     }
     struct buf list = BUF_INIT;
     buf_append_slice(&list, p->machine.join_list);
-    bool lists_coordinator =
-        initial_cluster_overlap(m->st->machines.items[0], buf_cstr(&list)) == INITIAL_OVERLAP_ALL;
+    bool lists_coordinator = initial_cluster_is_subset(m->st->machines.items[0], buf_cstr(&list));
     buf_deinit(&list);
     if (!lists_coordinator) {
         return error_append(m->st->error, ERR_INVALID,

@@ -198,7 +198,7 @@ static int snapshot_read(struct manual_restore *m)
 
 static int encryption_require(const struct startup *st)
 {
-    if (st->fetch.store == NULL || st->options.allows_plaintext ||
+    if (st->fetch.store == NULL || st->fetch.allows_plaintext ||
         st->fetch.trust.requires_encryption) {
         return 0;
     }
@@ -477,7 +477,7 @@ int manual_source_verify(struct manual_restore *m)
 int manual_running_wal_check(const struct manual_restore *m)
 {
     const struct startup *st = m->st;
-    if (!is_own_disk(m->options) || st->peers[0].state != BARRIER_PEER_RUNNING) {
+    if (!is_own_disk(m->options) || st->peers[0].state != STARTUP_PEER_RUNNING) {
         return 0;
     }
     char *dir = data_dir_wal(st->staging.data_dir, st->staging.wal_dir);

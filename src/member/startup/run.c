@@ -49,16 +49,13 @@ int startup_poll_pause(struct startup *st)
 /* Publishes st->reason, and pauses until the next poll. */
 static int keep_waiting(struct startup *st)
 {
-    st->is_restoring = st->is_staged && !startup_is_bootstrapping(st);
-    if (!st->is_restoring && !slice_equal(buf_slice(&st->reason), buf_slice(&st->status))) {
+    if (!slice_equal(buf_slice(&st->reason), buf_slice(&st->status))) {
         st->reported_ms = 0;
     }
     buf_clear(&st->status);
     buf_append_slice(&st->status, buf_slice(&st->reason));
     const char *reason = buf_cstr(&st->status);
-    if (st->is_restoring && startup_status_report(st, "restored, waiting to start: ")) {
-        log_warn("restored data is ready; waiting to start", LOG_STR("reason", reason));
-    } else if (!st->is_restoring && startup_status_report(st, "waiting to join: ")) {
+    if (startup_status_report(st, "waiting to join: ")) {
         log_warn(st->facts.marker == STARTUP_UNMARKED
                      ? "this machine has no data and waits to join its cluster"
                      : "this machine waits to join a restored cluster",
@@ -76,6 +73,15 @@ static void identify(struct startup *st)
         st->facts.identity = startup_identify(&st->staging, st->member->name,
                                               st->member->initial_cluster, &st->stored);
     }
+}
+
+static int empty_prepare(struct startup *st)
+{
+    int err = startup_prepare(st);
+    if (err != 0 || st->facts.state != STARTUP_STAGED || !st->facts.has_join_list) {
+        return err;
+    }
+    return startup_bootstrap_resume(st);
 }
 
 /* Data that was seen or installed counts from then on. If it vanishes, the driver fails. */
@@ -101,7 +107,7 @@ static int disk_inspect(struct startup *st)
     if (st->result->has_data || f->has_standby_source) {
         return 0;
     }
-    int err = st->is_prepared ? 0 : startup_prepare(st, f->state == STARTUP_STAGED);
+    int err = st->is_prepared ? 0 : empty_prepare(st);
     f->state = st->is_staged ? STARTUP_STAGED : STARTUP_EMPTY;
     return err;
 }
@@ -119,8 +125,6 @@ static int facts_update(struct startup *st)
             resync_marker_get(st->env->disk, st->member->data_dir) != RESYNC_MARKER_NONE;
         f->database = is_marked ? STARTUP_DATABASE_MARKED : STARTUP_DATABASE_UNTRIED;
     }
-    f->is_bootstrap_plan = startup_is_bootstrapping(st);
-    f->has_failed = env_mono_ms(st->env) < st->retry_at_ms;
     return err;
 }
 
@@ -247,17 +251,12 @@ static int admission_request(struct startup *st)
 
 static int barrier_await(struct startup *st)
 {
-    int err = st->is_resumed ? 0 : startup_plan_resume(st);
-    err = err != 0 ? err : startup_listen(st);
-    if (err == 0) {
-        (void)startup_bootstrap_take_request(st); /* it has had its effect */
-        err = startup_is_bootstrapping(st) ? startup_bootstrap_step(st, &st->reason)
-                                           : startup_restore_step(st, &st->reason);
+    int err = startup_listen(st);
+    if (err != 0) {
+        return err;
     }
-    if (err == ERR_AGAIN) {
-        return keep_waiting(st);
-    }
-    return err == 0 && st->is_staged ? startup_activate(st) : err;
+    err = startup_bootstrap_step(st);
+    return err == ERR_AGAIN ? keep_waiting(st) : err;
 }
 
 static int perform(struct startup *st, enum startup_row row)
@@ -265,13 +264,8 @@ static int perform(struct startup *st, enum startup_row row)
     switch (startup_action_of(row)) {
     case STARTUP_OBSERVE: return startup_observe(st);
     case STARTUP_START:
-    case STARTUP_CREATE: return member_open(st);
-    case STARTUP_JOIN:
-        if (st->facts.has_failed) {
-            log_info("the cluster is still running and expects this member; joining it instead of "
-                     "restoring the backup");
-        }
-        return member_open(st);
+    case STARTUP_CREATE:
+    case STARTUP_JOIN: return member_open(st);
     case STARTUP_RESYNC:
         startup_resync(st);
         identify(st); /* a corrupt database could not tell */
@@ -284,10 +278,8 @@ static int perform(struct startup *st, enum startup_row row)
     case STARTUP_OPEN_STANDBY:
     case STARTUP_SEED: return standby_open(st);
     case STARTUP_REQUEST_ADMISSION: return admission_request(st);
-    case STARTUP_BOOTSTRAP: return startup_staging_ended(st, startup_bootstrap_stage(st));
-    case STARTUP_RESTORE: return startup_restore(st);
+    case STARTUP_BOOTSTRAP: startup_bootstrap_stage(st); return 0;
     case STARTUP_AWAIT_BARRIER: return barrier_await(st);
-    case STARTUP_IGNORE_PLAN: st->is_staged = false; return 0;
     case STARTUP_WAIT:
         startup_peers_describe(st, &st->reason);
         explain(st, row, &st->reason);
@@ -315,13 +307,12 @@ struct restore_staging startup_directories(const struct node_config *config)
 
 void startup_destroy(struct startup *st)
 {
-    struct buf *texts[] = {&st->settings,    &st->plan,           &st->status,  &st->repo_newest,
-                           &st->repo_detail, &st->backup_members, &st->failure, &st->problem,
-                           &st->refusal,     &st->reason,         &st->stored,  &st->voters,
-                           &st->learners};
+    struct buf *texts[] = {&st->plan,    &st->status,  &st->repo_newest, &st->repo_detail,
+                           &st->failure, &st->problem, &st->refusal,     &st->reason,
+                           &st->stored,  &st->voters,  &st->learners};
     startup_stop_listening(st);
     startup_peers_free(st);
-    startup_repositories_close(st);
+    startup_repository_close(st);
     for (size_t i = 0; i < ARRAY_LEN(texts); i++) {
         buf_deinit(texts[i]);
     }
@@ -341,14 +332,14 @@ struct startup *startup_create(const struct startup_options *options, struct sta
     st->result = out;
     st->error = error;
     st->facts =
-        (struct startup_facts){.has_join_list = config->has_join_list,
+        (struct startup_facts){.is_set_to_restore = options->is_set_to_restore,
+                               .has_join_list = config->has_join_list,
                                .is_existing_cluster = config->driver.is_existing_cluster,
                                .has_standby_source = config->has_standby_source,
                                .may_resync = options->repairs && !config->driver.force_new_cluster};
     st->facts.has_other_list =
         options->replaced_list[0] != '\0' &&
-        initial_cluster_overlap(options->replaced_list, config->driver.initial_cluster) !=
-            INITIAL_OVERLAP_ALL;
+        !initial_cluster_is_subset(options->replaced_list, config->driver.initial_cluster);
     *out = (struct startup_result){0};
     return st;
 }

@@ -5,9 +5,7 @@
  *
  * Invariants:
  * - I1: A member with intact data starts without waiting for a peer or a repository.
- * - I2: A staged restore is activated only after its reservation is written
- *   (backup/recovery/reservation.c), unless the operator chose the start revision. A restore that
- *   fails or is still waiting reserves nothing.
+ * - I2: It installs restored data only for a `cairnctl restore` that has committed.
  * - I3: A failed start leaves nothing behind that changes the next decision.
  *
  * See docs/internals/startup.md; test/crash/startup_crash.c.
@@ -22,13 +20,9 @@
 
 /* What the startup has done so far. */
 struct startup_result {
-    bool has_data;          /* false: this is the member's first start */
-    bool is_restored;       /* or bootstrapped */
-    uint64_t cluster_id;    /* this and the next two: if is_restored */
-    int64_t revision;       /* of the recovery point */
-    int64_t start_revision; /* first revision of the restored cluster */
-    bool is_resynced;       /* another member's database has replaced this one's */
-    int resync_err;         /* why that has failed; or 0 */
+    bool has_data;    /* false: this is the member's first start */
+    bool is_resynced; /* another member's database has replaced this one's */
+    int resync_err;   /* why that has failed; or 0 */
 };
 
 /* All pointers are borrowed for the call. Unset strings are "". */
@@ -38,15 +32,8 @@ struct startup_options {
     struct env_wait wait;
 
     const char *replaced_list; /* the --initial-cluster that --join has replaced */
-    const char *restore;       /* --restore */
-    const char *restore_from;  /* --restore-from */
-    const char *without;       /* --restore-without */
-    const char *key_file;      /* --restore-key-file */
-    uint64_t abandon;          /* --restore-abandon */
-    int64_t start_revision;    /* --restore-start-revision */
-    bool allows_plaintext;     /* --restore-allow-plaintext */
-    bool allows_unauthenticated;
-    bool repairs; /* --repair */
+    bool is_set_to_restore; /* by the removed --restore or --restore-from; it creates no cluster */
+    bool repairs;           /* --repair */
 
     /* Opens the member with `config`. After ERR_DATABASE it may be called once more. */
     int (*open_member)(void *arg, struct buf *error);
@@ -56,9 +43,8 @@ struct startup_options {
      * machine waits; true ends the call and keeps the staged directory. */
     void (*on_status)(void *arg, const char *text);
     bool (*is_canceled)(void *arg);
-    int (*disk_free)(const char *path, uint64_t *out_bytes); /* as in struct backup_fetch */
     /* For simulations: true acts like a call of cairnpb.Bootstrap/Start; `store` replaces
-     * --restore-from, or else --backup-to. */
+     * --backup-to. */
     bool (*is_bootstrap_requested)(void *arg);
     struct objstore *store;
     void *arg;

@@ -130,12 +130,6 @@ void flag_record_spelling(struct flags *f, enum flag_id id, bool is_alias, const
     }
 }
 
-/* Cairn 0.2.0 spelled --restore=refuse as --restore=ask. */
-static const char *current_value(enum flag_id id, const char *text)
-{
-    return id == FLAG_ID_RESTORE && strcmp(text, "ask") == 0 ? "refuse" : text;
-}
-
 bool flag_texts_equal(enum flag_id id, const char *a, const char *b)
 {
     bool a_value, b_value;
@@ -143,7 +137,7 @@ bool flag_texts_equal(enum flag_id id, const char *a, const char *b)
         gocompat_parse_bool(slice_cstr(b), &b_value) == 0) {
         return a_value == b_value;
     }
-    return strcmp(current_value(id, a), current_value(id, b)) == 0;
+    return strcmp(a, b) == 0;
 }
 
 /* Returns true, with a message, if the two names of a renamed flag have different values. */
@@ -236,8 +230,5 @@ void flags_deprecated_warn(const struct flags *f)
             log_warn("this setting was removed in Cairn 0.5.0; delete it from the configuration",
                      LOG_STR("setting", s->name), LOG_STR("next", s->help));
         }
-    }
-    if (strcmp(flag_text(f, FLAG_ID_RESTORE), "ask") == 0) {
-        log_warn("--restore=ask is deprecated; use --restore=refuse instead");
     }
 }

@@ -20,7 +20,6 @@ static const char *const group_titles[FLAG_GROUP_COUNT] = {
     [FLAG_GROUP_JOIN] = "Automatic membership and leadership (Cairn only)",
     [FLAG_GROUP_STANDBY] = "Standby (Cairn only)",
     [FLAG_GROUP_BACKUP] = "Backup (Cairn only)",
-    [FLAG_GROUP_RESTORE] = "Restore (Cairn only)",
     [FLAG_GROUP_REPAIR] = "Corruption repair (Cairn only)",
     [FLAG_GROUP_LIMITS] = "Memory and I/O limits (Cairn only)",
     [FLAG_GROUP_AUDIT] = "Audit log (Cairn only)",
@@ -49,8 +48,6 @@ static const char examples[] =
     "cairn --name m1 --data-dir m1.cairn\n"
     "# Start it with continuous backup.\n"
     "cairn --name m1 --data-dir m1.cairn --backup-to file:///mnt/backups/prod\n"
-    "# Restore it into an empty data directory.\n"
-    "cairn --name m1 --data-dir new.cairn --backup-to file:///mnt/backups/prod --restore latest\n"
     "# Start a member from a configuration file.\n"
     "cairn --config-file /etc/cairn/cairn.yaml";
 

@@ -142,7 +142,8 @@ static bool takes_precedence(struct env_scan *w, enum flag_id id, const char *na
     if (source != FLAG_BY_ENV) {
         return true;
     }
-    if (!flag_texts_equal(id, flag_text(w->flags, id), value)) {
+    if (flag_spec(id)->group != FLAG_GROUP_REMOVED &&
+        !flag_texts_equal(id, flag_text(w->flags, id), value)) {
         buf_clear(w->error);
         buf_printf(w->error,
                    "%s and another environment variable set --%s to different values; keep only "

@@ -50,7 +50,7 @@ static void result_print(struct bootstrap *b, const Etcdserverpb__MemberListResp
                b->has_seen_waiting ? "" : "already ");
     names_append(list, out);
     if (revision == 1) {
-        buf_append_cstr(out, ".\nIt is empty: no backup was restored.\n");
+        buf_append_cstr(out, ".\nIt is empty.\n");
     } else {
         buf_printf(out, ".\nIt has data, at revision %" PRId64 ".\n", revision);
     }

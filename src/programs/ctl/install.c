@@ -32,8 +32,7 @@ const struct cli_flag ctl_install_flags[] = {
      "this machine's entry, if neither its host name nor its address identifies it"},
     {"pki", 0, CLI_STRING, NULL,
      "the directory from `pki init`, or a copy of its subdirectory member (required)"},
-    {"restore", 0, CLI_STRING, NULL,
-     "latest: restore the backup automatically if all machines lose their data"},
+    {"restore", 0, CLI_STRING, NULL, "removed; see cli/removed.def", .is_hidden = true},
     CTL_BOOTSTRAP_WAIT_FLAG,
     {.name = NULL},
 };

@@ -155,19 +155,14 @@ static int setting_require(struct install_plan *p, const char *variable, const c
 
 static int settings_plan(struct install_plan *p)
 {
-    const char *restore = flag_of(p, "restore");
-    if (restore[0] != '\0' && strcmp(restore, "latest") != 0 && strcmp(restore, "refuse") != 0) {
-        return FAIL(p, "--restore must be latest or refuse. For another recovery point, set "
-                       "CAIRN_RESTORE in " MEMBER_SETTINGS_FILE);
-    }
-    if (restore[0] != '\0' && !p->has_backup) {
-        return FAIL(p, "--restore requires --backup-to");
+    if (cli_is_changed(p->c->cli, "restore")) {
+        buf_printf(&p->c->err, "Warning: --restore was removed in Cairn 0.5.0. %s.\n",
+                   flag_spec(FLAG_ID_REMOVED_RESTORE)->help);
     }
     int rc = setting_require(p, "ETCD_NAME", p->self->name);
     rc = rc != 0 ? rc : setting_require(p, "CAIRN_JOIN", flag_of(p, "join"));
     rc = rc != 0 ? rc : setting_require(p, "CAIRN_PKI_DIR", INSTALL_PKI_DIR);
     rc = rc != 0 ? rc : setting_require(p, "CAIRN_BACKUP_TO", flag_of(p, "backup-to"));
-    rc = rc != 0 ? rc : setting_require(p, "CAIRN_RESTORE", restore);
     if (rc != 0 || p->additions.len == 0) {
         return rc;
     }
@@ -357,7 +352,7 @@ static int data_check(struct install_plan *p, const struct restore_staging *dirs
 static int lists_check(struct install_plan *p, const char *list)
 {
     const char *initial = install_plan_setting(p, "ETCD_INITIAL_CLUSTER");
-    return initial[0] == '\0' || initial_cluster_overlap(initial, list) == INITIAL_OVERLAP_ALL
+    return initial[0] == '\0' || initial_cluster_is_subset(initial, list)
                ? 0
                : FAIL(p,
                       "--join lacks a member of ETCD_INITIAL_CLUSTER=%s in " MEMBER_SETTINGS_FILE

@@ -49,8 +49,7 @@ const struct cli_flag ctl_restore_flags[] = {
      "comma-separated authentication keys of the backup URL in the argument (default: those of the "
      "member)"},
     {"backup-key", 0, CLI_STRING, NULL,
-     "PEM private key that decrypts the backup, or - for standard input (default: "
-     "CAIRN_RESTORE_KEY_FILE of the member)"},
+     "PEM private key that decrypts the backup, or - for standard input"},
     {"cancel", 0, CLI_BOOL, NULL, "cancel this machine's restore, and return to the old cluster"},
     {"drop-leases", 0, CLI_BOOL, NULL, "omit all leases and their keys, such as locks"},
     {"dry-run", 0, CLI_BOOL, NULL, "only verify the source and show the consequences"},
@@ -331,11 +330,11 @@ static int restore_open(struct restore *r, struct ctl *c)
         (struct manual_restore_options){.member = {.config = &r->config.server.member,
                                                    .peer_urls = &r->config.advertise_peer_urls,
                                                    .wait = os_wait(r->env),
-                                                   .without = "",
                                                    .on_status = on_status,
-                                                   .disk_free = os_disk_free,
                                                    .arg = r},
                                         .wait_ms = (uint64_t)cli_number(c->cli, "wait") / 1000000,
+                                        .without = "",
+                                        .disk_free = os_disk_free,
                                         .start = server_start,
                                         .read_input = input_read,
                                         .other_trust = &r->other_trust,
@@ -430,7 +429,6 @@ static int key_receive(struct restore *r)
     return rc;
 }
 
-/* The member's own key file need not exist until a restore needs it. */
 static int key_load(struct restore *r)
 {
     const char *path = flag_of(r, "backup-key");
@@ -438,10 +436,7 @@ static int key_load(struct restore *r)
         return key_receive(r);
     }
     if (path[0] == '\0') {
-        path = flag_text(&r->flags, FLAG_ID_RESTORE_KEY_FILE);
-        if (r->options.other_store != NULL || !env_exists(r->env->disk, path)) {
-            return 0;
-        }
+        return 0;
     }
     return ctl_pki_status(r->c, cms_key_load(r->env->disk, path, &r->key, &r->c->fail.text));
 }
@@ -490,7 +485,7 @@ static int backup_open(struct restore *r)
         o->other_store = NULL;
         member->backup_auth_key_files = keys;
     }
-    r->other_trust.allows_unauthenticated = o->member.allows_unauthenticated;
+    r->other_trust.allows_unauthenticated = o->allows_unauthenticated;
     int err =
         o->other_store == NULL ? 0 : backup_trust_load(&r->other_trust, r->env->disk, keys, error);
     if (err != 0 || !cli_is_changed(r->c->cli, "to")) {
@@ -560,12 +555,12 @@ static void options_read(struct restore *r)
     struct cli_ctx *cli = r->c->cli;
     const struct cli_value *without = cli_value(cli, "without");
     for (size_t i = 0; i < without->list_count; i++) {
-        o->member.without = ctl_pki_path(r->c, "%s%s%s", o->member.without, i > 0 ? "," : "",
-                                         ctl_cstr(r->c, without->list[i]));
+        o->without = ctl_pki_path(r->c, "%s%s%s", o->without, i > 0 ? "," : "",
+                                  ctl_cstr(r->c, without->list[i]));
     }
-    o->member.start_revision = cli_number(cli, "start-revision");
-    o->member.allows_plaintext = cli_bool(cli, "allow-plaintext");
-    o->member.allows_unauthenticated = cli_bool(cli, "allow-unauthenticated");
+    o->start_revision = cli_number(cli, "start-revision");
+    o->allows_plaintext = cli_bool(cli, "allow-plaintext");
+    o->allows_unauthenticated = cli_bool(cli, "allow-unauthenticated");
     o->skips_hash_check = cli_bool(cli, "skip-hash-check");
     o->drops_leases = cli_bool(cli, "drop-leases");
     o->only_resumes = cli_bool(cli, "resume");

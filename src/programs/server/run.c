@@ -323,6 +323,15 @@ static bool is_stopping(void *run)
     return ((const struct server_run *)run)->is_stopping;
 }
 
+/* These settings restore nothing any more, but they show that the administrator expects data. */
+static bool is_set_to_restore(const struct flags *f)
+{
+    const char *point = flag_text(f, FLAG_ID_REMOVED_RESTORE);
+    bool has_point = point[0] != '\0' && strcmp(point, "refuse") != 0 &&
+                     strcmp(point, "ask") != 0 && strcmp(point, "none") != 0;
+    return has_point || flag_text(f, FLAG_ID_REMOVED_RESTORE_FROM)[0] != '\0';
+}
+
 static struct startup_options startup_options_of(struct server_run *r)
 {
     const struct flags *f = r->flags;
@@ -331,19 +340,11 @@ static struct startup_options startup_options_of(struct server_run *r)
         .peer_urls = &r->config.advertise_peer_urls,
         .wait = os_wait(r->env),
         .replaced_list = f->replaced_list == NULL ? "" : f->replaced_list,
-        .restore = flag_text(f, FLAG_ID_RESTORE),
-        .restore_from = flag_text(f, FLAG_ID_RESTORE_FROM),
-        .without = flag_text(f, FLAG_ID_RESTORE_WITHOUT),
-        .key_file = flag_text(f, FLAG_ID_RESTORE_KEY_FILE),
-        .abandon = flag_uint(f, FLAG_ID_RESTORE_ABANDON),
-        .start_revision = flag_int(f, FLAG_ID_RESTORE_START_REVISION),
-        .allows_plaintext = flag_bool(f, FLAG_ID_RESTORE_ALLOW_PLAINTEXT),
-        .allows_unauthenticated = flag_bool(f, FLAG_ID_RESTORE_ALLOW_UNAUTHENTICATED),
+        .is_set_to_restore = is_set_to_restore(f),
         .repairs = flag_bool(f, FLAG_ID_REPAIR),
         .open_member = open_member,
         .open_standby = server_standby_open,
         .on_status = server_startup_status,
-        .disk_free = os_disk_free,
         .is_canceled = is_stopping,
         .arg = r,
     };

@@ -25,8 +25,8 @@ static bool is_interval(const struct flags *f, enum flag_id id)
 /* A standby has one member, whose data comes only from its source and is in one directory. */
 static int flags_check(const struct server_run *r, struct buf *error)
 {
-    static const enum flag_id excluded[] = {FLAG_ID_RESTORE, FLAG_ID_RESTORE_FROM, FLAG_ID_WAL_DIR,
-                                            FLAG_ID_DISCOVERY_SRV, FLAG_ID_DISCOVERY_ENDPOINTS};
+    static const enum flag_id excluded[] = {FLAG_ID_WAL_DIR, FLAG_ID_DISCOVERY_SRV,
+                                            FLAG_ID_DISCOVERY_ENDPOINTS};
     const struct flags *f = r->flags;
     for (size_t i = 0; i < ARRAY_LEN(excluded); i++) {
         if (has_text(f, excluded[i]) && flag_is_given(f, excluded[i])) {

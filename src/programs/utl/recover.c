@@ -264,9 +264,9 @@ static int put_commands(struct recover *r, struct buf *out)
     struct initial_cluster ic = {0};
     struct buf members = BUF_INIT;
     int err = restore_members_read(r->u->env->disk, r->file, &members, r->error);
-    /* sorts by name */
-    err = err != 0 ? err : restore_members_resolve(&members, "", "", r->error);
     err = err != 0 ? err : initial_cluster_parse(buf_cstr(&members), &ic, r->error);
+    buf_clear(&members);
+    initial_cluster_format(&members, &ic); /* sorted by name */
     for (size_t i = 0; err == 0 && i < ic.count; i++) {
         struct buf command = BUF_INIT;
         const char *name = ic.items[i].name;

@@ -193,9 +193,6 @@ static void every_setting_works_from_every_source(void **state)
     for (size_t i = 0; i < FLAG_COUNT; i++) {
         enum flag_id id = (enum flag_id)i;
         const struct flag_spec *s = flag_spec(id);
-        if (s->group == FLAG_GROUP_REMOVED) {
-            continue;
-        }
         if (s->name[0] != 0 && s->group != FLAG_GROUP_COMMAND) {
             check_name(id, s->name, sample(s), sample(s));
         }
@@ -289,7 +286,6 @@ static void old_and_new_names_must_agree(void **state)
         {NULL, NULL, "backup-keep: 1d\nbackup-retention: 2d"},
         {"--backup-plain-peers --peer-allow-insecure-extensions=false", NULL, NULL},
         {NULL, NULL, "backup-plain-peers: false\npeer-allow-insecure-extensions: true"},
-        {NULL, "CAIRN_RESTORE=none ETCD_RESTORE=ask", NULL},
     };
     for (size_t i = 0; i < ARRAY_LEN(same); i++) {
         expect(same[i], FLAG_ID_BACKUP_RETENTION, "1d");
@@ -299,8 +295,8 @@ static void old_and_new_names_must_agree(void **state)
     }
     expect((struct start){.flags = "--backup-plain-peers=1 --peer-allow-insecure-extensions"},
            FLAG_ID_PEER_ALLOW_INSECURE_EXTENSIONS, "true");
-    expect((struct start){.variables = "CAIRN_RESTORE=refuse ETCD_RESTORE=ask"}, FLAG_ID_RESTORE,
-           "refuse");
+    expect((struct start){.variables = "CAIRN_RESTORE=refuse ETCD_RESTORE=ask"},
+           FLAG_ID_REMOVED_RESTORE, "refuse");
 }
 
 int main(void)

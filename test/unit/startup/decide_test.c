@@ -31,9 +31,7 @@ static const char *const actions[] = {
     [STARTUP_JOIN] = "join, after etcd's checks",
     [STARTUP_REQUEST_ADMISSION] = "join, once the leader admits it",
     [STARTUP_BOOTSTRAP] = "create, together with the others",
-    [STARTUP_RESTORE] = "restore",
-    [STARTUP_AWAIT_BARRIER] = "wait at the restore barrier",
-    [STARTUP_IGNORE_PLAN] = "decide as for an empty machine",
+    [STARTUP_AWAIT_BARRIER] = "start when all machines have staged it",
     [STARTUP_WAIT] = "wait",
     [STARTUP_REFUSE] = "refuse",
 };
@@ -73,7 +71,7 @@ static void on_decide(void *is_listed, const struct script_cmd *cmd, struct buf 
                                                    .clusters = "CLUSTERS",
                                                    .failure = "FAILURE"};
     const struct startup_facts f = {
-        .mode = choice(cmd, "restore", "refuse none latest"),
+        .is_set_to_restore = script_has(cmd, "restore"),
         .has_join_list = script_has(cmd, "join"),
         .is_existing_cluster = script_has(cmd, "join") || script_has(cmd, "existing"),
         .marker = choice(cmd, "marker", "none held committed"),
@@ -86,14 +84,9 @@ static void on_decide(void *is_listed, const struct script_cmd *cmd, struct buf 
         .state = choice(cmd, "disk", "empty staged member standby wal database"),
         .database = choice(cmd, "database", "untried marked unusable"),
         .may_resync = !script_has(cmd, "no-resync"),
-        .is_bootstrap_plan = script_has(cmd, "bootstrap-plan"),
-        .is_plan_current = !script_has(cmd, "other-settings"),
-        .has_failed = script_has(cmd, "failed"),
         .is_observed = script_has(cmd, "repo") || script_has(cmd, "peers"),
-        .is_plan_running = script_has(cmd, "plan-running"),
         .repo = choice(cmd, "repo", "empty backup unreachable unusable"),
-        .peers = choice(cmd, "peers",
-                        "silent some-empty all-empty running several-clusters source maybe-source"),
+        .peers = choice(cmd, "peers", "silent some-empty all-empty running several-clusters"),
         .standing = choice(cmd, "standing", "unknown added founder late-founder lost-disk"),
         .has_name_in_cluster = script_has(cmd, "named"),
         .is_bootstrap_wanted = script_has(cmd, "requested"),
@@ -113,8 +106,8 @@ static void on_command(void *arg, const struct script_cmd *cmd, struct buf *out)
         {"decide", 0,
          "arriving other-list identity restore join existing no-repository standby-of disk "
          "database marker outdated "
-         "no-resync bootstrap-plan "
-         "other-settings failed plan-running repo peers standing named requested opposed",
+         "no-resync "
+         "repo peers standing named requested opposed",
          on_decide},
         {0}};
     script_dispatch(table, arg, cmd, out);
@@ -140,9 +133,8 @@ static const char *violation_without_data(const struct startup_facts *f, enum st
 {
     bool is_running = f->peers >= STARTUP_PEERS_RUNNING;
     bool is_repo_empty = f->is_observed && f->repo == STARTUP_REPO_EMPTY;
-    /* With etcd's settings alone, or with --restore=none, the flags are the administrator's word. */
-    bool is_waived =
-        f->mode == STARTUP_MODE_NONE || (f->mode == STARTUP_MODE_REFUSE && !f->has_repository);
+    /* With etcd's settings alone, the flags are the administrator's word. */
+    bool is_waived = !f->is_set_to_restore && !f->has_repository;
     if (f->has_standby_source != (action == STARTUP_SEED)) {
         return "an empty standby is seeded, and nothing else is";
     }
@@ -156,9 +148,9 @@ static const char *violation_without_data(const struct startup_facts *f, enum st
     case STARTUP_CREATE:
         return f->has_join_list || f->is_existing_cluster ? "it creates although it is set to join"
                : is_waived                                ? NULL
-               : !is_repo_empty || f->mode == STARTUP_MODE_RESTORE ? "it creates beside a backup"
-               : !is_running && f->peers != STARTUP_PEERS_SILENT   ? "it creates beside a restore"
-                                                                   : NULL;
+               : !is_repo_empty || f->is_set_to_restore   ? "it creates beside a backup"
+               : !is_running && f->peers != STARTUP_PEERS_SILENT ? "it creates beside a restore"
+                                                                 : NULL;
     case STARTUP_BOOTSTRAP:
         return f->has_join_list && is_repo_empty && f->peers == STARTUP_PEERS_ALL_EMPTY &&
                        f->is_bootstrap_wanted && !f->is_bootstrap_opposed
@@ -170,27 +162,17 @@ static const char *violation_without_data(const struct startup_facts *f, enum st
                        (f->is_observed && is_running && f->standing == STARTUP_LATE_FOUNDER)
                    ? NULL
                    : "it uses the flags of a new cluster that does not serve";
-    case STARTUP_RESTORE:
-        return f->mode == STARTUP_MODE_RESTORE && f->is_observed && !is_running && !f->has_failed &&
-                       f->repo == STARTUP_REPO_HAS_BACKUP
-                   ? NULL
-                   : "it restores unasked, or beside a running member";
     case STARTUP_REQUEST_ADMISSION:
         return f->has_join_list && f->is_observed && f->peers == STARTUP_PEERS_RUNNING
                    ? NULL
                    : "it asks for admission without exactly one running cluster";
     case STARTUP_AWAIT_BARRIER:
-        return f->state == STARTUP_STAGED &&
-                       (f->is_plan_current || (f->is_observed && f->is_plan_running))
+        return f->state == STARTUP_STAGED && f->has_join_list
                    ? NULL
                    : "it follows a plan that today's settings would not make";
-    case STARTUP_IGNORE_PLAN: return f->state == STARTUP_STAGED ? NULL : "it has no plan";
     case STARTUP_OBSERVE: return f->is_observed ? "it observes for ever" : NULL;
     case STARTUP_WAIT: return f->has_join_list ? NULL : "it waits without --join";
-    case STARTUP_REFUSE:
-        return f->has_join_list && f->peers != STARTUP_PEERS_SOURCE
-                   ? "it exits although it could join later"
-                   : NULL;
+    case STARTUP_REFUSE: return f->has_join_list ? "it exits although it could join later" : NULL;
     case STARTUP_SEED: return NULL;
     default: return "it opens data that it does not have";
     }
@@ -257,7 +239,6 @@ static unsigned digit(uint32_t *n, unsigned count)
 /* Each of these two sets its fields to combination `n`, and returns false after the last one. */
 static bool local_facts_set(uint32_t n, struct startup_facts *f)
 {
-    f->mode = digit(&n, STARTUP_MODE_RESTORE + 1);
     f->state = digit(&n, STARTUP_DATABASE_ONLY + 1);
     f->database = digit(&n, STARTUP_DATABASE_UNUSABLE + 1);
     f->identity = digit(&n, STARTUP_IDENTITY_REMOVED + 1);
@@ -265,7 +246,7 @@ static bool local_facts_set(uint32_t n, struct startup_facts *f)
     bool *flags[] = {&f->is_marker_outdated, &f->is_data_arriving,    &f->has_other_list,
                      &f->has_join_list,      &f->is_existing_cluster, &f->has_repository,
                      &f->has_standby_source, &f->may_resync,          &f->is_standby_open,
-                     &f->is_bootstrap_plan,  &f->is_plan_current,     &f->has_failed};
+                     &f->is_set_to_restore};
     for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
         *flags[i] = digit(&n, 2);
     }
@@ -275,10 +256,9 @@ static bool local_facts_set(uint32_t n, struct startup_facts *f)
 static bool observed_facts_set(uint32_t n, struct startup_facts *f)
 {
     f->repo = digit(&n, STARTUP_REPO_UNUSABLE + 1);
-    f->peers = digit(&n, STARTUP_PEERS_MAYBE_SOURCE + 1);
+    f->peers = digit(&n, STARTUP_PEERS_SEVERAL_CLUSTERS + 1);
     f->standing = digit(&n, STARTUP_LOST_DISK + 1);
     f->is_observed = digit(&n, 2);
-    f->is_plan_running = digit(&n, 2);
     f->has_name_in_cluster = digit(&n, 2);
     f->is_bootstrap_wanted = digit(&n, 2);
     f->is_bootstrap_opposed = digit(&n, 2);

@@ -96,7 +96,8 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 
 {{/* Not empty if this revision has the bootstrap Job. */}}
 {{- define "cairn.bootstraps" -}}
-{{- if .Values.bootstrap }}{{ include "cairn.isFirst" . }}{{ end -}}
+{{- /* The removed value backup.restore shows that data is expected. */ -}}
+{{- if and .Values.bootstrap (eq (toString (.Values.backup.restore | default "refuse")) "refuse") }}{{ include "cairn.isFirst" . }}{{ end -}}
 {{- end -}}
 
 {{/* The fields that the pods of the members and of the Jobs share. */}}

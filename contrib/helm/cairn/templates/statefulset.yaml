@@ -24,7 +24,6 @@
 {{- with .Values.backup.to }}
 {{- $_ = set $env "CAIRN_BACKUP_TO" . }}
 {{- if not $.Values.settings.CAIRN_STANDBY_OF }} {{- /* an empty standby copies its source instead */}}
-{{- $_ = set $env "CAIRN_RESTORE" $.Values.backup.restore }}
 {{- end }}
 {{- end }}
 {{- $settings := dict }}

@@ -567,7 +567,7 @@ int backup_fetch_target(struct backup_fetch *f, const struct backup_timeline_inf
               ? err
               : backup_fetch_point(f, timelines[*out_chosen].timeline, target, path, out, error);
     if (err == ERR_NOT_FOUND) {
-        backup_timeline_suggest(timelines, count, *out_chosen, target, NULL, error);
+        backup_timeline_suggest(timelines, count, *out_chosen, target, error);
     }
     return err;
 }

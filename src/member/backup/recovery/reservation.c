@@ -1,30 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Records in the repository which revisions and member IDs a restore has used.
+ * Records in the repository which revisions a restore has used.
  *
  * A restored cluster may never upload anything, for example because its credentials are wrong.
- * Without a record, the next restore would see the same repository and reuse the same revisions and
- * cluster ID. Before a restored member can start, the restore therefore creates two objects:
+ * Without a record, the next restore would see the same repository and reuse the same revisions.
+ * Before its commit, the restore therefore creates an object such as restore-0000000002000000000,
+ * which holds the ID of the cluster that owns the revisions from there on.
  *
- *     restore-0000000002000000000                   the cluster ID that owns the
- *                                                   revisions from there on
- *     restore-0000000002000000000-08a9a207b54f3c13  one member of that cluster (hash of
- *                                                   its name); holds a random number
+ * Objects are never overwritten, so the first writer wins. They are not authenticated: a forged one
+ * can raise the start revision of a restore, but cannot change its data.
  *
- * Objects are never overwritten, so the first writer wins. The random number lets a writer
- * recognize its own object after a lost response or a restart. The objects are in the repository's
- * root, because a directory that root creates in a manual restore would not be writable for the
- * service user. They are not authenticated: a forged one can raise the start revision of a restore,
- * but cannot change its data.
- *
- * Invariants:
- * - I1: A start revision belongs to at most one cluster ID.
- * - I2: Each member of that cluster is restored at most once.
+ * Invariant: a start revision belongs to at most one cluster ID.
  *
  * Errors: those of objstore/objstore.h, with the text appended to `error`. ERR_NET and ERR_IO are
  * tried up to five times.
  * Thread: as in backup/recovery/fetch.h; the calls block.
- * See docs/reference/backup-format.md; test/e2e/restore_guard_test.py; sim/disaster_recovery.c.
+ * See docs/reference/backup-format.md; test/e2e/restore_guard_test.py; sim/two_clusters.c.
  */
 #include "backup/recovery/restored_cluster.h"
 #include "backup/recovery/fetch_internal.h"
@@ -35,7 +26,6 @@
 #include "backup/repository/timeline_origin.h"
 #include "base/err.h"
 #include "base/gocompat.h"
-#include "base/hash.h"
 
 enum { TRIES_MAX = 5, RETRY_MS = 100, REVISION_DIGITS = 19, CONTENT_BYTES = 64 };
 
@@ -124,30 +114,11 @@ static int objects_visit(const struct backup_fetch *f, const char *start,
 
 /* ---- reading ---- */
 
-void backup_reservation_name(int64_t start_revision, char out[BACKUP_NAME_BYTES])
-{
-    (void)snprintf(out, BACKUP_NAME_BYTES, BACKUP_RESERVATION_PREFIX "%019" PRId64, start_revision);
-}
-
-static void member_name(const struct backup_reservation *r, char out[BACKUP_NAME_BYTES])
-{
-    (void)snprintf(out, BACKUP_NAME_BYTES, BACKUP_RESERVATION_PREFIX "%019" PRId64 "-%016" PRIx64,
-                   r->start_revision, fnv1a64(r->member, strlen(r->member)));
-}
-
-static bool is_of_member(const char *name, int64_t start_revision, const char *member)
-{
-    char expected[BACKUP_NAME_BYTES];
-    member_name(&(struct backup_reservation){.start_revision = start_revision, .member = member},
-                expected);
-    return strcmp(name, expected) == 0;
-}
-
-/* A member's object counts as well, in case the cluster's object was deleted. */
+/* Versions before 0.5.0 also wrote names with a suffix, one per member. They count as well. */
 static bool highest_visit(void *arg, const char *name)
 {
     const size_t prefix = strlen(BACKUP_RESERVATION_PREFIX);
-    struct backup_reservation *highest = arg;
+    int64_t *highest = arg;
     uint64_t start_revision;
     if (strncmp(name, BACKUP_RESERVATION_PREFIX, prefix) != 0) {
         return false;
@@ -155,21 +126,19 @@ static bool highest_visit(void *arg, const char *name)
     if (strlen(name) >= prefix + REVISION_DIGITS &&
         gocompat_parse_uint(slice_make(name + prefix, REVISION_DIGITS), 10, 64, &start_revision) ==
             0 &&
-        start_revision <= (uint64_t)BACKUP_REV_MAX &&
-        (int64_t)start_revision > highest->start_revision &&
-        (highest->member == NULL || is_of_member(name, (int64_t)start_revision, highest->member))) {
-        highest->start_revision = (int64_t)start_revision;
+        start_revision <= (uint64_t)BACKUP_REV_MAX && (int64_t)start_revision > *highest) {
+        *highest = (int64_t)start_revision;
     }
     return true;
 }
 
-int backup_reservation_highest(const struct backup_fetch *f, const char *member,
-                               int64_t *out_start_revision, struct buf *error)
+int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_start_revision,
+                               struct buf *error)
 {
-    struct backup_reservation highest = {.member = member};
+    int64_t highest = 0;
     int err = objects_visit(f, BACKUP_RESERVATION_PREFIX, highest_visit, &highest, error);
     if (err == 0) {
-        *out_start_revision = highest.start_revision;
+        *out_start_revision = highest;
     }
     return err;
 }
@@ -221,33 +190,15 @@ static int create_or_match(struct request *q, const char *name, const char *cont
     return err;
 }
 
-int backup_reservation_claim(const struct backup_fetch *f, const struct backup_reservation *r,
-                             struct buf *error)
+int backup_reservation_claim(const struct backup_fetch *f, int64_t start_revision,
+                             uint64_t cluster_id, struct buf *error)
 {
     struct request q = {.f = f};
     char name[BACKUP_NAME_BYTES];
     char content[CONTENT_BYTES];
-    ensure(r->start_revision > 0 && r->start_revision <= BACKUP_REV_MAX);
-    backup_reservation_name(r->start_revision, name);
-    (void)snprintf(content, sizeof(content), "cluster %016" PRIx64 "\n", r->cluster_id);
+    ensure(start_revision > 0 && start_revision <= BACKUP_REV_MAX);
+    (void)snprintf(name, sizeof(name), BACKUP_RESERVATION_PREFIX "%019" PRId64, start_revision);
+    (void)snprintf(content, sizeof(content), "cluster %016" PRIx64 "\n", cluster_id);
     int err = create_or_match(&q, name, content);
-    if (err == 0) {
-        member_name(r, name);
-        (void)snprintf(content, sizeof(content), "attempt %016" PRIx64 "\n", r->attempt);
-        err = create_or_match(&q, name, content);
-        err = err == ERR_EXISTS ? ERR_LOCKED : err;
-    }
     return request_end(&q, err, error);
-}
-
-bool backup_reservation_release(const struct backup_fetch *f, const struct backup_reservation *r)
-{
-    struct request q = {.f = f};
-    char name[BACKUP_NAME_BYTES];
-    member_name(r, name);
-    /* No retry: a delayed duplicate could remove the claim of the next attempt. */
-    request_once(&q, VERB_REMOVE, name, NULL);
-    bool is_released = q.call.err == 0 || q.call.err == ERR_NOT_FOUND;
-    objstore_call_deinit(&q.call);
-    return is_released;
 }

@@ -240,8 +240,7 @@ static bool is_covered(const struct backup_timeline_info *timelines, size_t coun
 }
 
 void backup_timeline_suggest(const struct backup_timeline_info *timelines, size_t count,
-                             size_t tried, struct backup_target target, const char *setting,
-                             struct buf *error)
+                             size_t tried, struct backup_target target, struct buf *error)
 {
     bool is_time = target.kind == BACKUP_TO_TIME;
     for (size_t i = 0; i < count; i++) {
@@ -249,24 +248,15 @@ void backup_timeline_suggest(const struct backup_timeline_info *timelines, size_
         if (i != tried && target.kind == BACKUP_LATEST && timelines[i].first_revision != 0) {
             buf_printf(error, ". Timeline %" PRIu32 " ends at ", number);
             backup_point_describe(error, timelines[i].revision, timelines[i].time_s);
-            buf_printf(error, "; to restore that, use %s%s%" PRIu32 "%s",
-                       setting == NULL ? "--timeline" : setting, setting == NULL ? " " : "=",
-                       number, setting == NULL ? "" : ":latest");
+            buf_printf(error, "; to restore that, use --timeline %" PRIu32, number);
         }
         if (i == tried || !covers_target(&timelines[i], target)) {
             continue;
         }
-        buf_printf(error, ". Timeline %" PRIu32 " covers that %s; to restore it from there, use ",
-                   number, is_time ? "time" : "revision");
-        if (setting == NULL) {
-            buf_printf(error, "--timeline %" PRIu32, number);
-        } else if (is_time) {
-            char time[BACKUP_RFC3339_BYTES];
-            backup_time_rfc3339(target.at, time);
-            buf_printf(error, "%s=%" PRIu32 ":%s", setting, number, time);
-        } else {
-            buf_printf(error, "%s=%" PRIu32 ":%" PRId64, setting, number, target.at);
-        }
+        buf_printf(error,
+                   ". Timeline %" PRIu32
+                   " covers that %s; to restore it from there, use --timeline %" PRIu32,
+                   number, is_time ? "time" : "revision", number);
     }
 }
 

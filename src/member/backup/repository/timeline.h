@@ -45,11 +45,9 @@ MUST_USE int backup_timeline_for_target(const struct backup_timeline_info *timel
                                         struct buf *error);
 /* Call after a restore of `target` failed with ERR_NOT_FOUND. Appends a sentence to `error` for
  * each timeline other than timelines[tried] whose range contains `target`, such as one that a later
- * restore abandoned. `setting` is NULL to recommend --timeline N, or the name of a setting that
- * takes N:TARGET. Appends nothing if there is no such timeline. */
+ * restore abandoned. Appends nothing if there is no such timeline. */
 void backup_timeline_suggest(const struct backup_timeline_info *timelines, size_t count,
-                             size_t tried, struct backup_target target, const char *setting,
-                             struct buf *error);
+                             size_t tried, struct backup_target target, struct buf *error);
 
 #define BACKUP_BUMP_STEP INT64_C(1000000000)
 

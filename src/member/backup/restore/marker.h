@@ -15,7 +15,7 @@
  * Invariant: the command and the server change the file only while they hold restore.lock.
  *
  * Thread: any; functions that take `dirs` block on the disk, and append a message to `error`.
- * See docs/internals/restore.md; test/fuzz/restore_barrier_fuzz.c.
+ * See docs/internals/restore.md; test/fuzz/machine_status_fuzz.c.
  */
 #ifndef BACKUP_RESTORE_MARKER_H
 #define BACKUP_RESTORE_MARKER_H

@@ -32,15 +32,6 @@ void restore_new_cluster_deinit(struct restore_new_cluster *s);
  * file. */
 MUST_USE int restore_members_read(struct env_disk *disk, const char *file, struct buf *out,
                                   struct buf *error);
-/* Hashes the contents of a database file that have no revision: users, roles, leases and the
- * cluster version. *out is never 0. Returns 0 or an error from reading the file. */
-MUST_USE int restore_state_hash(struct env_disk *disk, const char *file, uint64_t *out,
-                                struct buf *error);
-/* Adjusts *members in place. If `initial_cluster` has the same names, its URLs are used, because
- * machines may have moved. The members named in `excluded` (comma-separated) are removed; a
- * name that is in neither list returns ERR_INVALID. */
-MUST_USE int restore_members_resolve(struct buf *members, const char *initial_cluster,
-                                     const char *excluded, struct buf *error);
 /* Derives the token and cluster ID, and the URLs of member `name`. `point` describes the recovery
  * point and must be identical on all machines. Returns ERR_INVALID if `name` is not a member. */
 MUST_USE int restore_new_cluster_init(struct slice members, const char *point, const char *name,

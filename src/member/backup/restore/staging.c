@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Staging directory of an automatic restore. See staging.h. D is the data directory in the comments
- * below.
+ * The staging directory. See staging.h. D is the data directory in the comments below.
  */
 #include "backup/restore/staging.h"
 

@@ -2,7 +2,7 @@
  *
  * Staging directory that holds a completely restored member until the other machines are ready.
  *
- * In an automatic restore, a machine must not become a member before all machines have agreed, and
+ * In a bootstrap or a restore, a machine must not become a member before all have agreed, and
  * it may be killed at any time. It must then resume or start over, and never join with partial
  * data. Everything is therefore built in member.new and installed with one rename.
  *
@@ -27,7 +27,7 @@
 #define BACKUP_RESTORE_STAGING_H
 
 #include "backup/restore/restore.h"
-#include "membership/barrier_status.h"
+#include "membership/machine_status.h"
 
 enum { RESTORE_PLAN_BYTES_MAX = 1 << 20 };
 #define RESTORE_STAGING_DIR "member.new"

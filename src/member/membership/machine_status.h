@@ -1,31 +1,26 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * The status that a machine without data publishes on its peer port. Other empty machines read it
- * to agree on a restored cluster, and the leader reads it before it admits the machine.
+ * to agree on a new cluster, and the leader reads it before it admits the machine.
  *
  * The HTTP status 200 means "I am empty". A running member and a machine with a restore marker
- * respond with BARRIER_STATUS_NOT_EMPTY, which version 0.3.0 does not mistake for that.
+ * respond with MACHINE_STATUS_NOT_EMPTY.
  *
- * Thread: any. See test/unit/startup/barrier_test.c, test/fuzz/restore_barrier_fuzz.c.
+ * Thread: any. See test/unit/startup/machine_status_test.c, test/fuzz/machine_status_fuzz.c.
  */
-#ifndef MEMBERSHIP_BARRIER_STATUS_H
-#define MEMBERSHIP_BARRIER_STATUS_H
+#ifndef MEMBERSHIP_MACHINE_STATUS_H
+#define MEMBERSHIP_MACHINE_STATUS_H
 
 #include "membership/member.h"
 
-#define BARRIER_STATUS_PATH "/cairn/restore"
+#define MACHINE_STATUS_PATH "/cairn/restore"
 
-enum { BARRIER_STATUS_BYTES_MAX = 64 << 10, BARRIER_STATUS_NOT_EMPTY = 409 };
+enum { MACHINE_STATUS_BYTES_MAX = 64 << 10, MACHINE_STATUS_NOT_EMPTY = 409 };
 
 /* The cluster that a machine has staged and waits for. */
-struct restore_barrier_plan {
-    uint64_t cluster_id; /* of the new cluster; 0: not known yet */
-    int64_t revision;
-    int64_t time_s;
+struct bootstrap_plan {
+    uint64_t cluster_id;  /* of the new cluster; 0: not known yet */
     struct slice members; /* in the format of --initial-cluster */
-    /* restore_state_hash, or 0.  If set, it is compared instead of time_s, which keeps advancing
-     * while the source of a clone is idle. */
-    uint64_t state_hash;
 };
 
 /* How far the data of a machine reaches. cluster_id is 0 if it has none, or cannot read all of it. */
@@ -58,28 +53,22 @@ static inline bool restore_machine_is_reported(const struct restore_machine *m)
 }
 
 /* The body of /cairn/restore. The same text is the plan file, which survives a restart. */
-struct restore_barrier_status {
+struct machine_status {
     struct slice name;
-    struct slice settings; /* the settings that the plan was derived from */
-    uint32_t timeline;
-    struct restore_barrier_plan plan;
-    uint64_t objects_done;
-    uint64_t objects_total;
-    uint64_t start_revision; /* first revision of the new cluster */
-    uint64_t attempt;        /* for the reservation (backup/recovery/reservation.c) */
-    uint64_t request_nonce;  /* of the machine's pending request for /cairn/join; 0: none */
+    struct bootstrap_plan plan;
+    uint64_t request_nonce; /* of the machine's pending request for /cairn/join; 0: none */
     /* For a bootstrap (startup/bootstrap.c). Until the machine has staged a cluster,
      * plan.members is its list. */
-    uint64_t nonce;       /* of the waiting process; 0 without --join, and for a staged restore */
+    uint64_t nonce;       /* of the waiting process; 0 in an unattended restore of 0.4.0 */
     struct slice token;   /* of the staged new cluster; empty: none */
     struct slice problem; /* why the machine must not be part of a new cluster; empty: it may */
     struct slice markers; /* backup/restore/marker.h */
-    /* With BARRIER_STATUS_NOT_EMPTY. plan.members is the list of a marked machine. */
+    /* With MACHINE_STATUS_NOT_EMPTY. plan.members is the list of a marked machine. */
     bool is_marked; /* a marker keeps its member from running */
     bool has_data;
     bool has_lost_files; /* its data exists only until its process ends */
     struct restore_position position;
-    struct slice voters, learners; /* from restore_barrier_members_append */
+    struct slice voters, learners; /* from machine_status_members_append */
     struct restore_machine machine;
     /* Only if `machine` is reported. */
     bool is_unusable;                /* its member cannot run on its data */
@@ -88,13 +77,13 @@ struct restore_barrier_status {
 };
 
 /* Appends the members that have a name, each as NAME=URL, separated by commas. */
-void restore_barrier_members_append(const struct membership *members, struct buf *voters,
-                                    struct buf *learners);
+void machine_status_members_append(const struct membership *members, struct buf *voters,
+                                   struct buf *learners);
 
 /* Appends the status as lines of the form "key value". */
-void restore_barrier_status_encode(const struct restore_barrier_status *p, struct buf *out);
+void machine_status_encode(const struct machine_status *p, struct buf *out);
 /* Parses a status and skips unknown keys. The slices of *out borrow from `text`. Returns 0 or
  * ERR_MALFORMED. */
-MUST_USE int restore_barrier_status_decode(struct slice text, struct restore_barrier_status *out);
+MUST_USE int machine_status_decode(struct slice text, struct machine_status *out);
 
 #endif

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "membership/barrier_status.h"
+#include "membership/machine_status.h"
 
 #include <inttypes.h>
 
@@ -14,8 +14,8 @@ static void line_add(struct buf *out, const char *key, struct slice value)
     buf_append_byte(out, '\n');
 }
 
-void restore_barrier_members_append(const struct membership *members, struct buf *voters,
-                                    struct buf *learners)
+void machine_status_members_append(const struct membership *members, struct buf *voters,
+                                   struct buf *learners)
 {
     for (size_t i = 0; i < members->count; i++) {
         const struct member *m = &members->members[i];
@@ -26,18 +26,11 @@ void restore_barrier_members_append(const struct membership *members, struct buf
     }
 }
 
-void restore_barrier_status_encode(const struct restore_barrier_status *p, struct buf *out)
+void machine_status_encode(const struct machine_status *p, struct buf *out)
 {
     line_add(out, "name", p->name);
-    line_add(out, "asked", p->settings);
     line_add(out, "members", p->plan.members);
-    buf_printf(out,
-               "life %" PRIu32 "\ncluster %" PRIx64 "\nrevision %" PRId64 "\ntime %" PRId64
-               "\ndone %" PRIu64 "\nof %" PRIu64 "\n",
-               p->timeline, p->plan.cluster_id, p->plan.revision, p->plan.time_s, p->objects_done,
-               p->objects_total);
-    buf_printf(out, "fence %" PRIu64 "\nattempt %" PRIu64 "\nstate %" PRIu64 "\n",
-               p->start_revision, p->attempt, p->plan.state_hash);
+    buf_printf(out, "cluster %" PRIx64 "\n", p->plan.cluster_id);
     if (p->request_nonce != 0) {
         buf_printf(out, "request %" PRIu64 "\n", p->request_nonce);
     }
@@ -71,13 +64,12 @@ void restore_barrier_status_encode(const struct restore_barrier_status *p, struc
     }
 }
 
-static int field_decode(struct restore_barrier_status *p, struct slice key, struct slice value)
+static int field_decode(struct machine_status *p, struct slice key, struct slice value)
 {
     const struct {
         const char *key;
         struct slice *text;
     } texts[] = {{"name", &p->name},
-                 {"asked", &p->settings},
                  {"members", &p->plan.members},
                  {"token", &p->token},
                  {"problem", &p->problem},
@@ -86,22 +78,11 @@ static int field_decode(struct restore_barrier_status *p, struct slice key, stru
                  {"learners", &p->learners},
                  {"data-dir", &p->machine.data_dir},
                  {"join", &p->machine.join_list}};
-    uint64_t timeline = p->timeline;
-    uint64_t revision = (uint64_t)p->plan.revision;
-    uint64_t time = (uint64_t)p->plan.time_s;
     const struct {
         const char *key;
         uint64_t *number;
         int bits;
-    } numbers[] = {{"life", &timeline, 16},
-                   {"revision", &revision, 53},
-                   {"time", &time, 38},
-                   {"done", &p->objects_done, 64},
-                   {"of", &p->objects_total, 64},
-                   {"fence", &p->start_revision, 53},
-                   {"attempt", &p->attempt, 64},
-                   {"state", &p->plan.state_hash, 64},
-                   {"request", &p->request_nonce, 64},
+    } numbers[] = {{"request", &p->request_nonce, 64},
                    {"nonce", &p->nonce, 64},
                    {"data-cluster", &p->position.cluster_id, 64},
                    {"data-revision", &p->position.revision, 62},
@@ -132,16 +113,13 @@ static int field_decode(struct restore_barrier_status *p, struct slice key, stru
             err = gocompat_parse_uint(value, 10, numbers[i].bits, numbers[i].number);
         }
     }
-    p->timeline = (uint32_t)timeline;
-    p->plan.revision = (int64_t)revision;
-    p->plan.time_s = (int64_t)time;
     return err;
 }
 
-int restore_barrier_status_decode(struct slice text, struct restore_barrier_status *out)
+int machine_status_decode(struct slice text, struct machine_status *out)
 {
-    struct restore_barrier_status p = {0};
-    if (text.len > BARRIER_STATUS_BYTES_MAX) {
+    struct machine_status p = {0};
+    if (text.len > MACHINE_STATUS_BYTES_MAX) {
         return ERR_MALFORMED;
     }
     while (text.len > 0) {
