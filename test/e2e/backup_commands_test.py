@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from backups import cluster, key_pair, start_with_backup, utl
+from backups import cluster, key_pair, start_with_backup, run_backup
 
 
 def test_the_clusters_repository_over_tls_and_encrypted(t):
@@ -28,12 +28,12 @@ def test_the_clusters_repository_over_tls_and_encrypted(t):
     _, err, rc = c.ctl('backup', 'ls', '--command-timeout=1s', ok=False)
     assert rc != 0 and 'pass the repository URL as an argument' in err, err
     for command in (['ls'], ['log', 'a', *with_key], ['get', 'b.db', *with_key], ['get', 'c.db', '--key', key]):
-        utl(t, *command, url)
+        run_backup(t, *command, url)
 
 
 def test_restore_to_a_directory_with_a_trailing_slash(t):
     _, url = start_with_backup(t)
-    utl(t, 'get', 'point.db', url)
+    run_backup(t, 'get', 'point.db', url)
     (t.dir / 'empty').mkdir()
     for data_dir in ('missing/', 'empty//'):
         t.run([str(t.bin('cairnutl')), 'snapshot', 'restore', 'point.db', '--data-dir', data_dir])

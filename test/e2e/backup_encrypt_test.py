@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from backups import fast_cluster, key_pair, newest, put, restore_members, utl, wait_for_revision
+from backups import fast_cluster, key_pair, newest, put, restore_members, run_backup, wait_for_revision
 from cairn_test import HANG_S, Skip, until
 
 SECRET = 'the-password-of-everything-' * 8
@@ -45,12 +45,12 @@ def test_only_the_key_reads_it(t):
         assert b[:1] == b'\x30' and SECRET.encode() not in b, f
     for key in (rsa_key, ec_key):
         file = t.dir / f'{key.name}.db'
-        utl(t, 'get', file, url, '--key', key)
+        run_backup(t, 'get', file, url, '--key', key)
         t.run([str(t.bin('etcdutl')), 'snapshot', 'status', str(file)])
     for args, want in (((), 'it is encrypted: provide the private key with --backup-key'),
                        (('--key', other_key), f'it is encrypted to a different key than the one in {other_key}. Set --backup-key'),
                        (('--key', t.dir / 'missing'), 'No such file')):
-        _, err, rc = utl(t, 'get', t.dir / 'none.db', url, *args, ok=False)
+        _, err, rc = run_backup(t, 'get', t.dir / 'none.db', url, *args, ok=False)
         assert rc != 0 and want in err, err
     base_backup = sorted(next(repository.glob('*/image/*')).iterdir())
     t.run([str(t.bin('etcdutl')), 'snapshot', 'status', str(decrypt_with_openssl(t, rsa_key, base_backup))])
@@ -59,7 +59,7 @@ def test_only_the_key_reads_it(t):
     b = bytearray(last.read_bytes())
     b[-40] ^= 4  # corrupt the content; the start of the object holds the key copy of the other recipient
     last.write_bytes(b)
-    _, err, rc = utl(t, 'get', t.dir / 'none.db', url, '--key', rsa_key, ok=False)
+    _, err, rc = run_backup(t, 'get', t.dir / 'none.db', url, '--key', rsa_key, ok=False)
     assert rc != 0 and 'corrupt' in err and last.name in err, err
 
 
@@ -105,4 +105,4 @@ def test_member_without_the_setting_does_not_upload(t):
     assert newest(t, url)[-1][0] == revision
     encrypting.start()
     wait_for_revision(t, url, revision + 1)
-    utl(t, 'get', 'latest.db', url, '--key', key)
+    run_backup(t, 'get', 'latest.db', url, '--key', key)

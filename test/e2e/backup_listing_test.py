@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from backups import put, repository, server, utl
+from backups import put, repository, server, run_backup
 from cairn_test import until
 from tiny_s3 import KEYS, TinyS3
 
@@ -84,13 +84,13 @@ def test_a_broken_link_does_not_hide_objects(t):
         link.rename(t.dir / 'moved')
         for target in t.dir / 'unmounted', link.name:
             link.symlink_to(target)
-            out, err, rc = utl(t, 'get', 'point.db', url, ok=False)
+            out, err, rc = run_backup(t, 'get', 'point.db', url, ok=False)
             assert rc != 0 and 'symbolic link' in err, (link, target, out, err)
             link.unlink()
         (t.dir / 'moved').rename(link)
-    assert f'restored revision {revision} ' in utl(t, 'get', 'point.db', url)[0]
+    assert f'restored revision {revision} ' in run_backup(t, 'get', 'point.db', url)[0]
     for segment in list(timeline.glob(f'log/*{revision}-*')):
         segment.unlink()
         segment.symlink_to(t.dir / 'unmounted')
-    out, err, rc = utl(t, 'get', 'older.db', url, ok=False)
+    out, err, rc = run_backup(t, 'get', 'older.db', url, ok=False)
     assert rc != 0, (out, err)

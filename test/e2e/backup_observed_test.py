@@ -12,7 +12,7 @@ import time
 import pytest
 
 import bolt_file
-from backups import keys, put, quiet_second, repository, restore_error, restored, rfc3339, server, uploader, utl
+from backups import keys, put, quiet_second, repository, restore_error, restored, rfc3339, server, uploader, run_backup
 from bolt_file import db, forge
 from cairn_test import Skip, until
 from cluster import Cluster
@@ -225,12 +225,12 @@ def test_a_base_backup_that_is_due_on_a_wrong_member(t, corrupt):
     wrong.start()
     until_diverged(wrong)
     assert corrupt is not change_value or not bases(path)
-    until('`latest` is refused', lambda: utl(t, 'check', url, ok=False)[2] != 0)
+    until('`latest` is refused', lambda: run_backup(t, 'check', url, ok=False)[2] != 0)
     restore_error(t, url)
     wrong.stop()
     wrong.start()
     until('a recovery point', lambda: (s := status(wrong)).get('confirmed_by') and s['problems'] <= {'not-configured', 'new-timeline'})
-    assert 'matches a majority' in utl(t, 'check', url)[0]
+    assert 'matches a majority' in run_backup(t, 'check', url)[0]
     assert value(restored(t, url), 'k') == VALUE
 
 
@@ -295,7 +295,7 @@ def test_uploads_of_a_diverged_member_are_distrusted(t, corrupt):
         [record] = path.glob('0*/log/distrust-*')
         err = restore_error(t, url, '--to', suspect)
         assert 'is not trusted' in err and record.name in err, err
-        _, err, rc = utl(t, 'log', 'b', url, ok=False)
+        _, err, rc = run_backup(t, 'log', 'b', url, ok=False)
         assert rc != 0 and record.name in err, err
         record.unlink()
         assert keys(restored(t, url, '--to', suspect)) == ['a', 'b', 'k']
@@ -397,7 +397,7 @@ def test_users_and_leases_of_an_idle_cluster(t):
     changed = time.monotonic()
     until('a status that covers the changes', lambda: (now := time.monotonic()) and status(s)['age_ms'] < (now - changed) * 1000)
     s.kill()
-    assert 'matches a majority' in utl(t, 'check', url)[0]
+    assert 'matches a majority' in run_backup(t, 'check', url)[0]
     r = restored(t, url)
     assert users(r) == [] and leases(r) == {used, without_keys}
     r = restored(t, url, '--to', earlier)

@@ -15,7 +15,7 @@ import threading
 
 import pytest
 
-from backups import cluster, start_with_backup, utl
+from backups import cluster, start_with_backup, run_backup
 from cairn_test import HANG_S, ROOT, Skip, free_port, until
 from tiny_s3 import KEYS, TinyS3
 
@@ -75,12 +75,12 @@ def test_links_inside_are_not_followed(t):
     repository, outside = t.dir / 'store', t.dir / 'outside'
     (repository / 'stray').symlink_to('/etc')
     (repository / 'loop').symlink_to('loop')
-    utl(t, 'get', 'good.db', url)
+    run_backup(t, 'get', 'good.db', url)
     for i, moved in enumerate([min(repository.glob('0*/image/*/*')), next(repository.glob('0*')),
                                next(repository.glob('0*/log'))]):
         moved.rename(outside)
         moved.symlink_to(outside)
-        _, err, rc = utl(t, 'get', f'{i}.db', url, ok=False)
+        _, err, rc = run_backup(t, 'get', f'{i}.db', url, ok=False)
         assert rc != 0 and 'symbolic link' in err and not (t.dir / f'{i}.db').exists(), (moved, err)
         if moved.name != 'log':
             moved.unlink()

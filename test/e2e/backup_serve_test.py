@@ -6,7 +6,7 @@ import re
 import signal
 import subprocess
 
-from backups import start_with_backup, utl, wait_for_revision
+from backups import start_with_backup, run_backup, wait_for_revision
 from cairn_test import HANG_S, free_port, open_files, until
 
 READ_ONLY_ERROR = 'read-only view of a recovery point'
@@ -77,9 +77,9 @@ def test_cleanup_removes_only_its_own_files(t):
     wait_for_revision(t, url, s.json('put', 'a', '1')['header']['revision'])
     s.stop()
     m = BackupServer(t, url)
-    err = utl(t, 'serve', url, '--listen', f'127.0.0.1:{free_port()}', ok=False)
+    err = run_backup(t, 'serve', url, '--listen', f'127.0.0.1:{free_port()}', ok=False)
     assert err[2] != 0 and 'another command is using' in err[1], err
-    err = utl(t, 'serve', url, '--listen', f'127.0.0.1:{m.port}', '--dir', 'other', ok=False)
+    err = run_backup(t, 'serve', url, '--listen', f'127.0.0.1:{m.port}', '--dir', 'other', ok=False)
     assert err[2] != 0 and 'address already in use' in err[1] and not (t.dir / 'other').exists(), err
     m.end(signal.SIGKILL)
     assert (t.dir / 'backup-mount.tmp/copy').exists()
@@ -91,7 +91,7 @@ def test_cleanup_removes_only_its_own_files(t):
     (t.dir / 'full').mkdir()
     (t.dir / 'full/copy').mkdir()
     (t.dir / 'full/copy/precious').write_text('x')
-    err = utl(t, 'serve', url, '--listen', f'127.0.0.1:{free_port()}', '--dir', 'full', ok=False)
+    err = run_backup(t, 'serve', url, '--listen', f'127.0.0.1:{free_port()}', '--dir', 'full', ok=False)
     assert err[2] != 0 and 'already exists' in err[1] and (t.dir / 'full/copy/precious').exists(), err
 
 
@@ -170,9 +170,9 @@ def test_bad_input(t):
                        ([f'file://{t.dir}/missing'], 'missing')):
         if '--listen' not in args:
             args = [*args, '--listen', f'127.0.0.1:{free_port()}']
-        out, err, rc = utl(t, 'serve', *args, ok=False)
+        out, err, rc = run_backup(t, 'serve', *args, ok=False)
         assert rc != 0 and text in err, (args, out, err, rc)
         assert not (t.dir / 'backup-mount.tmp').exists(), args
-    log = utl(t, 'log', 'a', url)[0]
+    log = run_backup(t, 'log', 'a', url)[0]
     assert re.search(r'put +\S+ +revision \d+, version 1, 1 bytes', log) and 'since the oldest base backup' in log, log
-    assert utl(t, 'log', ok=False)[2] != 0
+    assert run_backup(t, 'log', ok=False)[2] != 0

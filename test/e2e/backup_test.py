@@ -11,7 +11,7 @@ import re
 import shutil
 import time
 
-from backups import INTERVAL_S, Writer, cluster, newest, restore_members, utl, wait_for_revision
+from backups import INTERVAL_S, Writer, cluster, newest, restore_members, run_backup, wait_for_revision
 from cairn_test import HANG_S
 
 
@@ -54,7 +54,7 @@ def test_restore_after_losing_all_members(t):
     put = c.json('put', 'after', 'it')['header']['revision']
     wait_for_revision(t, url, put, timeline=1)
     assert newest(t, url)[0][0] == rev
-    assert f'restored revision {put} ' in utl(t, 'get', 'latest.db', url)[0]
+    assert f'restored revision {put} ' in run_backup(t, 'get', 'latest.db', url)[0]
 
 
 def test_point_in_time_recovery(t):
@@ -81,12 +81,12 @@ def test_point_in_time_recovery(t):
         put = c.json('put', 'after', to)['header']['revision']
         c.ctl('backup', 'wait')
         m.stop()
-        assert f'restored revision {put} ' in utl(t, 'get', f'{put}.db', url)[0]
+        assert f'restored revision {put} ' in run_backup(t, 'get', f'{put}.db', url)[0]
     file = t.dir / 'point.db'
-    utl(t, 'get', file, url, '--to', rev, '--timeline', '1')
+    run_backup(t, 'get', file, url, '--to', rev, '--timeline', '1')
     status = json.loads(t.run([str(t.bin('etcdutl')), 'snapshot', 'status', str(file), '-w', 'json'])[0])
     assert status['revision'] == rev, status
-    err = utl(t, 'get', t.dir / 'x.db', url, '--to', last + 100, '--timeline', '1', ok=False)
+    err = run_backup(t, 'get', t.dir / 'x.db', url, '--to', last + 100, '--timeline', '1', ok=False)
     assert err[2] != 0 and 'its newest recovery point is revision' in err[1], err
     assert not (t.dir / 'x.db').exists()
 

@@ -10,7 +10,7 @@ import subprocess
 
 import pytest
 
-from backups import start_with_backup, utl, wait_for_revision
+from backups import start_with_backup, run_backup, wait_for_revision
 from cairn_test import HANG_S, free_port, until
 
 SUMMARY = re.compile(r'(\d+) to add, (\d+) to revert, (\d+) unchanged')
@@ -83,7 +83,7 @@ def test_undelete_a_namespace(t):
     assert '7 applied' in s.ctl(*args, '--apply')[0]
     assert len(before - state(s)) == 1  # x of production
     assert summary_counts(s.ctl(*args)[0]) == [0, 0, 7]
-    log = utl(t, 'log', ns, url)[0]
+    log = run_backup(t, 'log', ns, url)[0]
     assert log.count(', terminating') == 2 and '  delete  ' in log, log
     # Undelete a single key, then a key whose value is encrypted.
     s.ctl('del', ns)
@@ -148,11 +148,11 @@ def test_undelete_a_prefix(t):
     deleted = s.json('del', prefix, '--prefix')['header']['revision']
     put(s, f'{prefix}s1', 'new')  # a controller creates it again
     wait_for_revision(t, url, s.json('del', '/registry/secretstores/x')['header']['revision'])
-    assert 'add --prefix' in utl(t, 'log', prefix[:-1], url)[0]
-    assert 'secretstores/x' in utl(t, 'log', prefix[:-1], url, '--prefix')[0]
-    log = utl(t, 'log', prefix, url, '--limit=2')[0].splitlines()
+    assert 'add --prefix' in run_backup(t, 'log', prefix[:-1], url)[0]
+    assert 'secretstores/x' in run_backup(t, 'log', prefix[:-1], url, '--prefix')[0]
+    log = run_backup(t, 'log', prefix, url, '--limit=2')[0].splitlines()
     assert f'"{prefix}s1", version 1' in log[0] and log[1].endswith(f'revision {deleted}, "{prefix}s9" and 29 more'), log
-    assert utl(t, 'log', prefix, url, '--deletions')[0].splitlines()[:-1] == log[1:2]
+    assert run_backup(t, 'log', prefix, url, '--deletions')[0].splitlines()[:-1] == log[1:2]
 
     def undelete(*args, ok=True):
         return ''.join(s.ctl('backup', 'undelete', url, '--before-delete', *args, ok=ok)[:2])

@@ -9,7 +9,7 @@ import shutil
 
 import pytest
 
-from backups import newest, restore_members, utl, wait_for_revision
+from backups import newest, restore_members, run_backup, wait_for_revision
 from cairn_test import until
 from cluster import Cluster
 from conditions import await_backup_problems
@@ -76,7 +76,7 @@ def check_uploader_failover(t, is_tls):
     third = wait_for_other_uploader(c, second, c.members)
     rev = c.json('put', 'a', '2')['header']['revision']
     wait_for_revision(t, url, rev)
-    assert third is not second and len(newest(t, url)) == 1, utl(t, 'ls', url)[0]
+    assert third is not second and len(newest(t, url)) == 1, run_backup(t, 'ls', url)[0]
     await_backup_problems(c.ctl, 'no-access')
     out, _, rc = status(c)
     assert rc == 1 and f'{second.name}: cannot use the backup repository' in out, out

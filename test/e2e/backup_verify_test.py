@@ -9,7 +9,7 @@ import shutil
 
 import pytest
 
-from backups import cluster, key_pair, utl, wait_for_revision
+from backups import cluster, key_pair, run_backup, wait_for_revision
 from cairn_test import HANG_S, until
 
 
@@ -38,13 +38,13 @@ def test_automatic_verification_and_corrupt_segment(t):
     wait_for_revision(t, url, rev)
     for m in c.members:
         m.stop()
-    out, _, _ = utl(t, 'check', url)
+    out, _, _ = run_backup(t, 'check', url)
     assert 'matches a majority of the members' in out and f'up to revision {rev}' in out, out
     changed = next(f for f in sorted(repository.glob('*/log/*')) if int(f.name.split('-')[0]) == rev)
     b = bytearray(changed.read_bytes())
     b[-9] ^= 1
     changed.write_bytes(b)
-    _, err, rc = utl(t, 'check', url, ok=False)
+    _, err, rc = run_backup(t, 'check', url, ok=False)
     assert rc == 1 and changed.name in err, err
     assert list(repository.glob('*/check/*-differs'))
 
@@ -59,7 +59,7 @@ def test_the_next_status_shows_the_result_of_a_check(t):
     until('green', lambda: c.ctl('backup', 'status', ok=False)[2] == 0)
     [base] = repository.glob('*/image/*/*')
     base.write_bytes(base.read_bytes()[:-9] + b'corrupted')
-    assert utl(t, 'check', url, ok=False)[2] == 1
+    assert run_backup(t, 'check', url, ok=False)[2] == 1
     out, _, rc = c.ctl('backup', 'status', '-w', 'json', ok=False)
     assert rc != 0 and {'corrupt', 'no-recovery-point'} & {f['problem'] for f in json.loads(out)['findings']}, out
 
@@ -99,13 +99,13 @@ def test_without_the_key_only_checksums_are_verified(t):
     assert re.search(r'^cairn_backup_checked_timestamp_seconds{store="\S+"} 0$', s.get('/metrics')[1], re.M)
     wait_for_revision(t, url, s.json('put', 'a', '2')['header']['revision'])
     s.stop()
-    assert 'are present and unchanged' in utl(t, 'check', url)[0]
-    assert 'matches a majority of the members' in utl(t, 'check', url, '--key', key)[0]
+    assert 'are present and unchanged' in run_backup(t, 'check', url)[0]
+    assert 'matches a majority of the members' in run_backup(t, 'check', url, '--key', key)[0]
     last = max(repository.glob('*/log/*'))
     b = bytearray(last.read_bytes())
     b[len(b) // 2] ^= 4
     last.write_bytes(b)
-    _, err, rc = utl(t, 'check', url, ok=False)
+    _, err, rc = run_backup(t, 'check', url, ok=False)
     assert rc == 1 and last.name in err and 'checksum mismatch' in err, err
 
 

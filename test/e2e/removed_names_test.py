@@ -41,7 +41,7 @@ def test_upgrade_under_load_with_restore_latest_and_a_raised_quota(t):
     for m in c.members:
         m.binary, m.env = str(previous), {'CAIRN_RESTORE': 'latest'}
     lose_all(c).ctl('bootstrap')
-    c.wait().ctl('quota', 'set', '64MiB', ctl=previous.with_name('cairnctl'))
+    c.wait().ctl('quota', '--set=64MiB', ctl=previous.with_name('cairnctl'))
     for n in range(40):  # twice the flag's quota
         c.ctl('put', f'large/{n}', 'x' * 100_000)
     with Writers(c) as writers:

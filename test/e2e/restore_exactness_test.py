@@ -11,7 +11,7 @@ import time
 
 import pytest
 
-from backups import key_pair, keys, put, quiet_second, repository, restore_error, restore_members, restored, rfc3339, server, snapshot_restore, uploader, utl
+from backups import key_pair, keys, put, quiet_second, repository, restore_error, restore_members, restored, rfc3339, server, snapshot_restore, uploader, run_backup
 from cairn_test import ROOT, until
 from cluster import Cluster
 from join import JoinMember
@@ -295,7 +295,7 @@ def test_a_plaintext_object_in_an_encrypted_backup_is_rejected(t):
     forged_log(t, s, path)
     assert '--allow-plaintext' in restore_error(t, url, '--backup-key', key)
     for args in (('--backup-key', key), ()):
-        _, err, rc = utl(t, 'check', url, *args, ok=False)
+        _, err, rc = run_backup(t, 'check', url, *args, ok=False)
         assert rc != 0 and 'plaintext' in err, err
     assert keys(restored(t, url, '--backup-key', key, '--to', revision)) == ['a']
     assert keys(restored(t, url, '--backup-key', key, '--allow-plaintext')) == ['a', 'forged']

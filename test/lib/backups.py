@@ -58,20 +58,20 @@ def fast_cluster(t, **kw):
     return cluster(t, interval_s=1, **kw)
 
 
-def utl(t, *args, ok=True):
+def run_backup(t, *args, ok=True):
     return t.run([str(t.bin('cairnctl')), 'backup', *map(str, args)], ok=ok)
 
 
 def newest(t, url):
     """Returns (revision, Unix time) of the newest recovery point of each timeline, oldest timeline first."""
     return [(int(rev), time.mktime(time.strptime(at, '%Y-%m-%dT%H:%M:%SZ')) - time.timezone)
-            for at, rev in NEWEST.findall(utl(t, 'ls', url)[0])]
+            for at, rev in NEWEST.findall(run_backup(t, 'ls', url)[0])]
 
 
 def wait_for_revision(t, url, rev, timeline=0):
     def point():
         return next((p for p in newest(t, url)[timeline:timeline + 1] if p[0] >= rev), None)
-    return until(f'revision {rev} is in the repository', point, details=lambda: utl(t, 'ls', url)[0])
+    return until(f'revision {rev} is in the repository', point, details=lambda: run_backup(t, 'ls', url)[0])
 
 
 def key_pair(t, name, kind):
@@ -116,7 +116,7 @@ def restored(t, url, *args):
     """Starts a server on the restored data. Its attribute `output` holds the output of the restore."""
     n = next(numbers)
     file, s = t.dir / f'point{n}.db', t.server(name=f'restored{n}')
-    out, err, _ = utl(t, 'get', file, url, *args)
+    out, err, _ = run_backup(t, 'get', file, url, *args)
     snapshot_restore(t, file, s)
     s.output = out + err
     return s.start()
@@ -131,7 +131,7 @@ def snapshot_restore(t, file, s, *args):
 def restore_members(t, url, members, *args):
     """Creates the data directories as in docs/how-to/etcd-commands.md#restore-the-continuous-backup. `args` are for `backup get`."""
     file = f'point{next(numbers)}.db'
-    utl(t, 'get', file, url, *args)
+    run_backup(t, 'get', file, url, *args)
     bump = max(revision for revision, _ in newest(t, url)) + 1_000_000_000
     peers = ','.join(f'{m.name}=http://127.0.0.1:{m.peer_port}' for m in members)
     for m in members:
@@ -145,7 +145,7 @@ def keys(s, *args):
 def restore_error(t, url, *args):
     """Runs a restore that must fail without creating files. Returns its stderr."""
     before = set(t.dir.iterdir())
-    _, err, rc = utl(t, 'get', 'refused.db', url, *args, ok=False)
+    _, err, rc = run_backup(t, 'get', 'refused.db', url, *args, ok=False)
     assert rc != 0 and set(t.dir.iterdir()) == before, (rc, err)
     return err
 
