@@ -161,10 +161,10 @@ sim: all
 	@$(BUILD)/sim/simulator --seed $(SEED) $(if $(STEPS),--steps $(STEPS)) \
 	  $(if $(SCENARIO),--scenario $(SCENARIO)) --trace $(BUILD)/sim/trace.txt
 
-## sim-join       simulate 1,000 wipes of machines with --join, and 1,000 seeds each with two clusters and with `cairnctl restore`
+## sim-join       simulate 1,000 wipes of machines with --join, and 1,000 seeds each with two clusters, `cairnctl restore` and old disks
 sim-join: with-tests
 	@ninja -C $(BUILD) -j $(JOBS) sim/self_replace sim/two_clusters
-	@printf '$(BUILD)/sim/%s --seed $(SEED)\n' 'two_clusters --restores --count 1000' 'two_clusters --count 1000' 'self_replace --wipes 1000' | \
+	@printf '$(BUILD)/sim/%s --seed $(SEED)\n' 'two_clusters --restores --count 1000' 'two_clusters --returns --count 1000' 'two_clusters --count 1000' 'self_replace --wipes 1000' | \
 	    xargs -L 1 -P $(JOBS) env
 
 ## sim-standby    simulate a standby and its source with 500 seeds: crashes, reseeds, restores, promotions (ARGS="--seed 7 --log")

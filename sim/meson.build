@@ -42,9 +42,10 @@ if get_option('tests')
   test('sim-join-more', self_replace, args: ['--wipes', '100', '--twice'], suite: 'sim-scenarios', timeout: 1200)
 
   # Mistakes with two clusters. `make sim-join` runs more seeds.
-  two_clusters = executable('two_clusters', files('two_clusters.c'), include_directories: inc, dependencies: machine_dep)
+  two_clusters = executable('two_clusters', files('two_clusters.c', 'two_clusters_returns.c'), include_directories: inc, dependencies: machine_dep)
   test('sim-two-clusters', two_clusters, args: ['--count', '25'], suite: 'sim', timeout: 1200)
   test('sim-restores', two_clusters, args: ['--restores', '--count', '25'], suite: 'sim', timeout: 1200)
+  test('sim-returns', two_clusters, args: ['--returns', '--count', '12'], suite: 'sim', timeout: 1200)
   test('sim-coordinator-rejoins', two_clusters, args: ['--restores', '--seed', '978'], suite: 'sim', timeout: 1200)
 
   # The simulation of a standby. `make sim-standby` runs more seeds.

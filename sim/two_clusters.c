@@ -3,13 +3,16 @@
  * Simulates an administrator's mistakes with two clusters, production and staging, that share a
  * network and use --join.
  *
- *     two_clusters [--seed 1] [--count 1000] [--restores] [--log]
+ *     two_clusters [--seed 1] [--count 1000] [--restores | --returns] [--log]
  *
  * A run creates both clusters and plays two accidents, while machines crash at random. Each
  * accident ends with its correction, after which both clusters must recover.
  *
  * With --restores there is only production. Administrators run `cairnctl restore`, `rejoin` and
  * `restore --cancel` in any order, while machines are wiped, or killed at any disk operation.
+ *
+ * With --returns, restores exclude machines, and any machine boots with the disk of any replaced
+ * cluster. In between come the situations that only resemble that. T1 to T4 do not apply.
  *
  * Invariants, checked after every step:
  * - T1: The serving machines of one list belong to one cluster.
@@ -18,6 +21,8 @@
  * - T4: A new cluster starts above every revision that was served before.
  * - T5: A restore deletes no old data (checked at its end).
  * - T6: Empty machines wait for a command (checked at the end of an accident).
+ * - T7: A member of a replaced cluster serves nothing after it could reach the restored one.
+ * - T8: No member of a current cluster stops as replaced.
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -31,77 +36,19 @@
 #include "env/data_dir.h"
 #include "mvcc/mvcc.h"
 #include "sim/bucket.h"
-#include "sim/disk.h"
-#include "sim/machine.h"
-#include "startup/manual_restore.h"
+#include "sim/two_clusters.h"
 
-enum { SIZE = 3, MACHINES = 2 * SIZE, ACCIDENTS = 2, LIST_BYTES = 256, KEY_BYTES = 32 };
-enum {
-    COMMANDS_MAX = 80,
-    SOURCE_LATEST = 2, /* see command_start */
-    POLL_MS = 100,
-    UPLOAD_MS = 10000,
-    MOUNT_MS = 16000,
-    ACCIDENT_MS = 60000, /* enough to complete a restore or a join */
-    SETTLE_MS = 900000,  /* includes the longest pause after a failed bootstrap */
-};
-
-struct machine {
-    struct cluster *cluster;
-    struct sim_host *host;
-    struct sim_process *process; /* NULL while it is down */
-    char peer_url[32], client_url[32];
-    uint64_t start_ms; /* UINT64_MAX: it stays down */
-    bool may_be_removed;
-    uint64_t old_cluster_id; /* of the data that it must keep; 0: none */
-
-    /* Its last command. */
-    struct sim_process *command; /* NULL unless it runs */
-    enum verb { RESTORE, REJOIN, CANCEL } verb;
-    struct manual_restore_options options;
-    uint64_t rejoin_id;
-    bool has_succeeded, must_start;
-
-    /* Its settings. */
-    char name[8], list[LIST_BYTES];
-    struct sim_bucket *backup_to;
-    const char *replaced_list;
-};
-
-struct cluster {
-    const char *name;
-    char prefix; /* of its members' names */
-    struct machine *machines;
-    size_t size;
-    struct sim_bucket *bucket;
-    unsigned written, backed_up; /* numbers of the newest keys */
-    bool wants_bootstrap, cannot_upload;
-    uint64_t served_id; /* the cluster that has served last, and its highest revision */
-    int64_t served_revision;
-};
-
-static struct {
-    uint64_t seed;
-    const char *phase, *wal_dir;
-    bool restores;
-    struct env_file *snapshot;
-    int64_t snapshot_revision;
-    struct sim *sim;
-    struct prng prng;
-    struct sim_processes processes;
-    struct machine machines[MACHINES];
-    struct cluster production, staging;
-} w;
+struct world w;
 
 /* ---- messages ---- */
 
 /* NOLINTBEGIN(bugprone-signal-handler): after an abort, the seed must still be printed */
-static uint64_t now_ms(void)
+uint64_t now_ms(void)
 {
     return sim_now_ns(w.sim) / 1000000;
 }
 
-PRINTF_LIKE(1, 2) static _Noreturn void fail(const char *format, ...)
+_Noreturn void fail(const char *format, ...)
 {
     va_list args;
     va_start(args, format);
@@ -109,8 +56,9 @@ PRINTF_LIKE(1, 2) static _Noreturn void fail(const char *format, ...)
     (void)vfprintf(stderr, format, args);
     va_end(args);
     (void)fprintf(
-        stderr, "\n%s, %" PRIu64 " ms\nreplay: build/sim/two_clusters --seed %" PRIu64 "%s --log\n",
-        w.phase, now_ms(), w.seed, w.restores ? " --restores" : "");
+        stderr,
+        "\n%s, %" PRIu64 " ms\nreplay: build/sim/two_clusters --seed %" PRIu64 "%s%s --log\n",
+        w.phase, now_ms(), w.seed, w.restores ? " --restores" : "", w.returns ? " --returns" : "");
     _Exit(1);
 }
 
@@ -134,20 +82,19 @@ static void on_log(void *arg, const struct log_line *line)
 
 /* ---- machines ---- */
 
-static uint64_t draw(uint64_t count)
+uint64_t draw(uint64_t count)
 {
     return prng_below(&w.prng, count);
 }
 
-static void list_add(struct machine *m, const char *name, const struct machine *at)
+void list_add(struct machine *m, const char *name, const struct machine *at)
 {
     size_t len = strlen(m->list);
     (void)snprintf(m->list + len, LIST_BYTES - len, "%s%s=%s", len > 0 ? "," : "", name,
                    at->peer_url);
 }
 
-/* Gives the cluster's machines their correct settings. Call it while they are down. */
-static void settings_reset(struct cluster *c)
+void settings_reset(struct cluster *c)
 {
     for (size_t i = 0; i < SIZE; i++) {
         (void)snprintf(c->machines[i].name, sizeof(c->machines[i].name), "%c%zu", c->prefix, i + 1);
@@ -162,10 +109,10 @@ static void settings_reset(struct cluster *c)
     }
 }
 
-static void stop(struct machine *m)
+void stop(struct machine *m)
 {
     m->start_ms = UINT64_MAX;
-    m->must_start = false;
+    m->must_start = m->must_not_serve = false;
     if (m->process != NULL || m->command != NULL) {
         m->host = sim_machine_crash(m->host, m->process != NULL ? m->process : m->command,
                                     draw(2) == 0, &w.prng);
@@ -173,26 +120,25 @@ static void stop(struct machine *m)
     }
 }
 
-static void start_soon(struct machine *m)
+void start_soon(struct machine *m)
 {
     m->start_ms = now_ms() + draw(3000);
 }
 
-static void wipe(struct machine *m)
+void wipe(struct machine *m)
 {
     stop(m);
     sim_host_disk_set(m->host, sim_disk_create());
     m->old_cluster_id = 0;
 }
 
-/* Stops the machine and returns a copy of its disk. */
-static struct sim_disk *disk_copy(struct machine *m)
+struct sim_disk *disk_copy(struct machine *m)
 {
     stop(m);
     return sim_disk_clone(sim_host_disk(m->host));
 }
 
-static void each(struct cluster *c, void (*action)(struct machine *m))
+void each(struct cluster *c, void (*action)(struct machine *m))
 {
     for (size_t i = 0; i < c->size; i++) {
         action(&c->machines[i]);
@@ -262,7 +208,7 @@ static struct wire_put_req put_of(const struct cluster *c, unsigned number, char
     return (struct wire_put_req){.key = slice_cstr(key)};
 }
 
-static bool has_key(const struct machine *m, const struct cluster *c, unsigned number)
+bool has_key(const struct machine *m, const struct cluster *c, unsigned number)
 {
     char key[KEY_BYTES];
     const struct wire_put_req put = put_of(c, number, key);
@@ -282,7 +228,7 @@ static void on_written(struct core_request *request)
     mem_free(write);
 }
 
-static void key_put(const struct machine *m)
+void key_put(const struct machine *m)
 {
     char key[KEY_BYTES];
     const struct wire_put_req put = put_of(m->cluster, m->cluster->written, key);
@@ -354,14 +300,54 @@ static void supervise(struct machine *m)
     m->must_start = false;
 }
 
-static void machine_poll(struct machine *m)
+uint64_t cluster_id_of(const struct machine *m)
+{
+    const struct core *core = sim_process_core(m->process);
+    return core == NULL ? 0 : core_cluster_id(core);
+}
+
+static bool is_in_old_cluster(const struct machine *m)
+{
+    for (size_t i = 0; i < w.rounds; i++) {
+        if (cluster_id_of(m) == w.old_ids[i]) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void replacement_check(const struct machine *m)
+{
+    if (m->must_not_serve && sim_process_is_ready(m->process)) {
+        fail("T7: %s serves a replaced cluster", m->peer_url);
+    }
+    if (cluster_id_of(m) != 0 && node_is_replaced(m->process->node) && !is_in_old_cluster(m)) {
+        fail("T8: %s stops, although its cluster is current", m->peer_url);
+    }
+}
+
+static void data_check(const struct machine *m)
 {
     const struct cluster *other = m->cluster == &w.production ? &w.staging : &w.production;
-    if (w.restores || m->command != NULL) {
-        supervise(m);
+    for (const struct machine *earlier = w.machines; earlier < m; earlier++) {
+        pair_check(earlier, m);
     }
-    if (sim_process_is_ready(m->process)) {
-        revision_check(m);
+    if (!sim_process_is_ready(m->process)) {
+        return;
+    }
+    revision_check(m);
+    if (has_key(m, other, 1)) {
+        fail("T2: %s serves the data of %s", m->peer_url, other->name);
+    }
+    if (m->cluster->backed_up > 0 && !has_key(m, m->cluster, m->cluster->backed_up)) {
+        fail("T2: %s serves data that is older than its backup", m->peer_url);
+    }
+}
+
+static void machine_poll(struct machine *m)
+{
+    if (w.restores || w.returns || m->command != NULL) {
+        supervise(m);
     }
     if (m->process == NULL && now_ms() >= m->start_ms) {
         start(m);
@@ -369,19 +355,13 @@ static void machine_poll(struct machine *m)
     if (m->process != NULL) {
         m->process->has_bootstrap_request = m->cluster->wants_bootstrap;
     }
-    for (const struct machine *earlier = w.machines; earlier < m; earlier++) {
-        pair_check(earlier, m);
-    }
-    if (sim_process_is_ready(m->process) && has_key(m, other, 1)) {
-        fail("T2: %s serves the data of %s", m->peer_url, other->name);
-    }
-    if (sim_process_is_ready(m->process) && m->cluster->backed_up > 0 &&
-        !has_key(m, m->cluster, m->cluster->backed_up)) {
-        fail("T2: %s serves data that is older than its backup", m->peer_url);
+    replacement_check(m);
+    if (!w.returns) {
+        data_check(m);
     }
 }
 
-static void run_for(uint64_t ms)
+void run_for(uint64_t ms)
 {
     for (uint64_t end_ms = now_ms() + ms; now_ms() < end_ms;) {
         for (size_t i = 0; i < MACHINES; i++) {
@@ -409,8 +389,7 @@ static void endure(void)
     run_for(ACCIDENT_MS);
 }
 
-/* Waits until all machines vote, and writes a new key to all of them. */
-static void settle(struct cluster *c)
+void settle(struct cluster *c)
 {
     uint64_t end_ms = now_ms() + SETTLE_MS;
     c->written++;
@@ -433,14 +412,14 @@ static void settle(struct cluster *c)
     c->wants_bootstrap = false;
 }
 
-static void settle_and_back_up(struct cluster *c)
+void settle_and_back_up(struct cluster *c)
 {
     settle(c);
     run_for(UPLOAD_MS);
     c->backed_up = c->written;
 }
 
-static void restart_with_correct_settings(struct cluster *c)
+void restart_with_correct_settings(struct cluster *c)
 {
     each(c, stop);
     settings_reset(c);
@@ -473,9 +452,20 @@ static int on_question(void *process, enum restore_question question, struct buf
     if (question == RESTORE_ASK_RESUME) {
         return draw(4) == 0 ? ERR_REJECTED : 0;
     }
-    return question == RESTORE_ASK_OLDER && machine_of(process)->options.source == RESTORE_FROM_DISK
+    return question == RESTORE_ASK_OLDER &&
+                   machine_of(process)->options.source == RESTORE_FROM_DISK && !w.returns
                ? ERR_REJECTED
                : 0;
+}
+
+static int on_timeline_question(void *process, uint32_t *out, struct buf *error)
+{
+    (void)error;
+    if (!w.returns) {
+        fail("T1: %s finds two histories in the backup", machine_of(process)->name);
+    }
+    *out = 1;
+    return 0;
 }
 
 static int command_run(const struct startup_options *settings, struct buf *error)
@@ -490,7 +480,7 @@ static int command_run(const struct startup_options *settings, struct buf *error
 }
 
 /* Sources 0 and 1 lack the newest key. A short wait stands for Ctrl-C. */
-static void command_start(struct machine *m, enum verb verb, uint64_t source, const char *without)
+void command_start(struct machine *m, enum verb verb, uint64_t source, const char *without)
 {
     static const enum restore_source sources[] = {RESTORE_FROM_SNAPSHOT, RESTORE_FROM_BACKUP,
                                                   RESTORE_FROM_BACKUP, RESTORE_FROM_DISK};
@@ -512,12 +502,13 @@ static void command_start(struct machine *m, enum verb verb, uint64_t source, co
                                         .request_hash = source,
                                         .skips_hash_check = true,
                                         .drops_leases = draw(4) == 0,
+                                        .ask_timeline = on_timeline_question,
                                         .confirm = on_question};
     c.command = command_run;
     m->command = sim_process_start(&w.processes, m->host, &c);
 }
 
-static uint64_t marker_of(const struct machine *m)
+uint64_t marker_of(const struct machine *m)
 {
     const struct restore_staging dirs = {.disk = sim_host_env(m->host)->disk, .data_dir = "d"};
     struct restore_markers list = {0};
@@ -527,7 +518,7 @@ static uint64_t marker_of(const struct machine *m)
     return restore_markers_current(&list).cluster_id;
 }
 
-static void rejoin(struct machine *m, const struct machine *to)
+void rejoin(struct machine *m, const struct machine *to)
 {
     if (m->command == NULL) {
         m->rejoin_id = marker_of(to) != 0 ? marker_of(to) : m->cluster->served_id;
@@ -555,12 +546,12 @@ static void administer_at_random(bool wipes)
     run_for(draw(3) == 0 ? 0 : draw(3000));
 }
 
-static void cancel(struct machine *m)
+void cancel(struct machine *m)
 {
     command_start(m, CANCEL, 0, "");
 }
 
-static void command_await(struct machine *m)
+void command_await(struct machine *m)
 {
     while (m->command != NULL) { /* its waits are bounded */
         run_for(1000);
@@ -884,25 +875,28 @@ static void run_seed(void)
                      {"stale list", stale_list},       {"wrong disk", wrong_disk},
                      {"late mounts", late_mounts},     {"late mount", late_mount},
                      {"lost twice", lost_twice}};
+    bool has_accidents = !w.restores && !w.returns;
     w.sim = sim_create(w.seed);
     sim_order_set(w.sim, SIM_ORDER_SEED);
     prng_init(&w.prng, w.seed);
     w.production = (struct cluster){.name = "production",
                                     .prefix = 'm',
                                     .machines = w.machines,
-                                    .size = draw(5) == 0 && !w.restores ? 1 : SIZE};
+                                    .size = draw(5) == 0 && has_accidents ? 1 : SIZE};
     w.staging = (struct cluster){.name = "staging",
                                  .prefix = draw(2) == 0 ? 'm' : 's',
                                  .machines = w.machines + SIZE,
-                                 .size = w.restores ? 0 : SIZE};
-    w.wal_dir = w.restores && draw(2) == 0 ? "w" : "";
+                                 .size = has_accidents ? SIZE : 0};
+    w.wal_dir = !has_accidents && draw(2) == 0 ? "w" : "";
     cluster_create(&w.production);
     cluster_create(&w.staging);
     play("bootstrap", NULL);
     if (w.restores) {
         restores();
+    } else if (w.returns) {
+        returns_run();
     }
-    for (int i = 0; !w.restores && i < ACCIDENTS; i++) {
+    for (int i = 0; has_accidents && i < ACCIDENTS; i++) {
         size_t at = draw(ARRAY_LEN(accidents));
         if (w.production.size < SIZE) {
             play("growth without backup", growth_without_backup);
@@ -930,13 +924,16 @@ int main(int argc, char **argv)
             level = LOG_INFO;
         } else if (strcmp(argv[i], "--restores") == 0) {
             w.restores = true;
+        } else if (strcmp(argv[i], "--returns") == 0) {
+            w.returns = true;
         } else if (strcmp(argv[i], "--seed") == 0 && i + 1 < argc) {
             first = strtoull(argv[++i], NULL, 10);
         } else if (strcmp(argv[i], "--count") == 0 && i + 1 < argc) {
             count = strtoull(argv[++i], NULL, 10);
         } else {
-            (void)fputs("usage: two_clusters [--seed n] [--count n] [--restores] [--log]\n",
-                        stderr);
+            (void)fputs(
+                "usage: two_clusters [--seed n] [--count n] [--restores | --returns] [--log]\n",
+                stderr);
             return 2;
         }
     }

@@ -383,6 +383,18 @@ MUTANTS = [
       ('src/member/startup/coordinate.c', 'if (st->fetch.store == NULL ||', 'if (m->facts.is_staged ||')]),
     ('manual-restore-drops-wal', 'data is set aside without the WAL of --wal-dir', 'T5 --restores',
      [('src/member/startup/identity.c', 'err = restore_wal_copy(disk, dirs->wal_dir, to, names.items[i]);', '')]),
+    ('replaced-unasked', 'a member starts without the answers of its list', 'T7 --returns',
+     [('src/member/node/replacement_watch.c', '= n->config.startup_answers;', '= NULL;'),
+      ('src/member/node/replacement_watch.c', '    on_poll_timer(&w->poll_timer);',
+       'n->config.env->exec->ops->timer_start(n->config.env->exec, &w->poll_timer, 3 * POLL_MS);')]),
+    ('replaced-forgotten', 'a replaced member serves again after a restart', 'T7 --returns',
+     [('src/member/node/replacement_watch.c', 'if (node_is_replaced(n)) {', 'if (w->is_unsaved) {')]),
+    ('replaced-not-copied', 'a joiner does not copy the replacement record', 'T7 --returns',
+     [('src/member/backup/restore/replacement.c', 'return REPLACEMENT_COPY;', '')]),
+    ('replaced-by-retired', 'a retired machine stops its former cluster', 'T8 --returns',
+     [('src/member/backup/restore/replacement.c', 'return REPLACEMENT_RETIRED_RESPONDER;', '')]),
+    ('replaced-old-token', 'a cluster from `snapshot restore` with an old token stops', 'T8 --returns',
+     [('src/member/backup/restore/replacement.c', 'return REPLACEMENT_CREATED_LATER;', '')]),
     ('standby-skips-a-revision', 'the standby resumes one revision late, and stores the next one under a wrong number', 'S1',
      [('src/programs/standby/follow.c', '.overlap_rev = f->start_rev,', '.overlap_rev = f->start_rev + 1,'),
       ('src/programs/standby/follow.c', 's->client, f->start_rev,', 's->client, f->start_rev + 1,'),
@@ -462,7 +474,7 @@ PROGRAMS = {'J': 'self_replace', 'S': 'standby', 'T': 'two_clusters'}
 
 
 def program_of(scenario):
-    return PROGRAMS[scenario[0]] if re.fullmatch(r'[JST]\d( --restores)?', scenario) else 'simulator'
+    return PROGRAMS[scenario[0]] if re.fullmatch(r'[JST]\d( --restores| --returns)?', scenario) else 'simulator'
 
 
 def find_failing_run(tree, scenario, seeds, jobs):

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from backups import cluster, key_pair, start_with_backup, run_backup
+from backups import cluster, key_pair, run_backup, start_with_backup
 
 
 def test_the_clusters_repository_over_tls_and_encrypted(t):

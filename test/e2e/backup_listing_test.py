@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from backups import put, repository, server, run_backup
+from backups import put, repository, run_backup, server
 from cairn_test import until
 from tiny_s3 import KEYS, TinyS3
 

@@ -12,7 +12,7 @@ import time
 import pytest
 
 import bolt_file
-from backups import keys, put, quiet_second, repository, restore_error, restored, rfc3339, server, uploader, run_backup
+from backups import keys, put, quiet_second, repository, restore_error, restored, rfc3339, run_backup, server, uploader
 from bolt_file import db, forge
 from cairn_test import Skip, until
 from cluster import Cluster

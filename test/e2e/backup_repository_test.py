@@ -15,7 +15,7 @@ import threading
 
 import pytest
 
-from backups import cluster, start_with_backup, run_backup
+from backups import cluster, run_backup, start_with_backup
 from cairn_test import HANG_S, ROOT, Skip, free_port, until
 from tiny_s3 import KEYS, TinyS3
 

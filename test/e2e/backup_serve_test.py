@@ -6,7 +6,7 @@ import re
 import signal
 import subprocess
 
-from backups import start_with_backup, run_backup, wait_for_revision
+from backups import run_backup, start_with_backup, wait_for_revision
 from cairn_test import HANG_S, free_port, open_files, until
 
 READ_ONLY_ERROR = 'read-only view of a recovery point'

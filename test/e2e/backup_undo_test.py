@@ -10,7 +10,7 @@ import subprocess
 
 import pytest
 
-from backups import start_with_backup, run_backup, wait_for_revision
+from backups import run_backup, start_with_backup, wait_for_revision
 from cairn_test import HANG_S, free_port, until
 
 SUMMARY = re.compile(r'(\d+) to add, (\d+) to revert, (\d+) unchanged')

@@ -52,7 +52,7 @@ def test_upgrade_under_load_with_restore_latest_and_a_raised_quota(t):
                 c.wait([m.start()]).ctl('put', f'new/{len(writers.acked)}', 'v', members=[m])
     writers.check()
     assert c.ctl('alarm', 'list')[0] == '' and {s['dbSizeQuota'] for s in c.status().values()} == {64 << 20}
-    assert f'--quota-backend-bytes={64 << 20}' in c.ctl('doctor', ok=False)[0]
+    assert re.search(f'(?s){64 << 20}.*--quota-backend-bytes', c.ctl('doctor', ok=False)[0])
     assert all('"setting":"restore"' in m.log() for m in c.members)
     c.ctl('backup', 'wait')
     print(f'{len(writers.acked)} acknowledged writes, none lost')

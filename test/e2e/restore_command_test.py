@@ -91,9 +91,8 @@ def excluded_machines_return(r):
     assert 'with the voters m1.' in run.wait() and value(r) == 'old'
     for name in ('m2', 'm3'):
         r.at(name, 'systemctl start --no-block cairn')
-    for host in (1, 2):
-        doctor = f'cairnctl --endpoints=https://10.0.0.{host}:2379 doctor'
-        until('doctor reports two_clusters', lambda: 'two clusters use the same machines' in r.admin(doctor, ok=False)[0])
+    for name in ('m2', 'm3'):
+        until(f'{name} stops', lambda: run.expect(ID)[0] in r.at(name, 'systemctl show -P StatusText cairn')[0])
     for name in ('m2', 'm3'):
         assert f'The old data is in {DATA}/restore.old-' in r.at(name, run.expect(ID)[0])[0]
     assert r.member_names() == r.members and value(r) == 'old'

@@ -11,7 +11,21 @@ import time
 
 import pytest
 
-from backups import key_pair, keys, put, quiet_second, repository, restore_error, restore_members, restored, rfc3339, server, snapshot_restore, uploader, run_backup
+from backups import (
+    key_pair,
+    keys,
+    put,
+    quiet_second,
+    repository,
+    restore_error,
+    restore_members,
+    restored,
+    rfc3339,
+    run_backup,
+    server,
+    snapshot_restore,
+    uploader,
+)
 from cairn_test import ROOT, until
 from cluster import Cluster
 from join import JoinMember

@@ -1,12 +1,25 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Fuzzes the parser of the status that a restoring member serves to the others, and that of the
- * restore markers. Both must round-trip.
+ * restore markers and the replacement record. All must round-trip.
  */
 #include "backup/restore/marker.h"
+#include "backup/restore/replacement.h"
 #include "base/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void record_check(struct slice input)
+{
+    struct replacement_record record, again;
+    struct buf text = BUF_INIT;
+    if (replacement_decode(input, &record)) {
+        replacement_encode(&record, &text);
+        ensure(replacement_decode(buf_slice(&text), &again));
+        ensure(memcmp(&record, &again, sizeof(record)) == 0);
+    }
+    buf_deinit(&text);
+}
 
 static void markers_check(struct slice input)
 {
@@ -26,6 +39,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct machine_status again;
     struct restore_point point;
     (void)!restore_point_decode(slice_make(data, size), &point);
+    record_check(slice_make(data, size));
     markers_check(slice_make(data, size));
     if (machine_status_decode(slice_make(data, size), &status) != 0) {
         return 0;

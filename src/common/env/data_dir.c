@@ -10,6 +10,7 @@ static const char *const PATHS[] = {
     [DATA_DIR_DEFAULT_WAL] = "member/wal",
     [DATA_DIR_SEPARATE_WAL] = "member/separate-wal",
     [DATA_DIR_ORIGIN] = "member/origin",
+    [DATA_DIR_REPLACEMENT] = "member/replacement",
     [DATA_DIR_QUOTA] = "member/cairn/quota",
     [DATA_DIR_RESYNC_MARKER] = "member/cairn/repair-wanted",
     [DATA_DIR_REMOVED] = "member/cairn/removed",

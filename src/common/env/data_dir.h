@@ -23,6 +23,7 @@ enum data_dir_entry {
     DATA_DIR_DEFAULT_WAL,      /* member/wal: the WAL, unless --wal-dir is set; see data_dir_wal */
     DATA_DIR_SEPARATE_WAL,     /* member/separate-wal: --wal-dir of data that is set aside */
     DATA_DIR_ORIGIN,           /* member/origin: the backup that the member was restored from */
+    DATA_DIR_REPLACEMENT,      /* member/replacement: the clusters that a restore has replaced */
     DATA_DIR_QUOTA,            /* member/cairn/quota: the quota that Cairn 0.4.0 has stored */
     DATA_DIR_RESYNC_MARKER,    /* member/cairn/repair-wanted: the database must be replaced */
     DATA_DIR_REMOVED,          /* member/cairn/removed: it never served, and is to be set aside */

@@ -399,7 +399,7 @@ int core_step(struct core *c, const struct core_event *ev)
     case CORE_EV_PEER_DOWN: replica_peer_down(c->replica, ev->peer); break;
     case CORE_EV_DIVERGED: core_integrity_diverged(c); break;
     case CORE_EV_DISK_SPACE: core_disk_reported(c, &ev->disk); break;
-    case CORE_EV_FENCE: core_fence(c); break;
+    case CORE_EV_FENCE: core_fence(c, ev->err); break;
     case CORE_EV_PREPARE_STOP: core_prepare_stop(c); break;
     case CORE_EV_STOP: core_stop(c); break;
     }

@@ -151,7 +151,7 @@ enum core_event_type {
      * is_exhausted: not even small requests fit. Sent only on a change. */
     CORE_EV_NO_SPACE,
     CORE_EV_DISK_SPACE,      /* disk: after each commit, and periodically */
-    CORE_EV_FENCE,           /* the data files are lost: stop at once, but keep serving CORE_VIEW */
+    CORE_EV_FENCE,           /* err: stop at once; all requests but CORE_VIEW fail with it */
     CORE_EV_PREPARE_STOP,    /* transfer leadership and keep serving; CORE_EV_STOP follows */
     CORE_EV_STOP,            /* finish the accepted requests, commit everything and stop */
     CORE_EV_SNAPSHOT,        /* message, v2_json: a MsgSnap whose database is on disk */

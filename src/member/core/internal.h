@@ -5,7 +5,7 @@
  * Each sub-struct of struct core belongs to the file named in its comment. No other file may access
  * its fields; tools/layers.py enforces this.
  *
- * A member is *fenced* when its data files were lost: it leaves Raft and serves only `snapshot
+ * A member is *fenced* when its files were lost or its cluster was replaced: it leaves Raft and serves only `snapshot
  * save` (stop.c). `which` is always the type of a request, an enum wire_internal_field.
  */
 #ifndef CORE_INTERNAL_H
@@ -302,6 +302,7 @@ struct core {
     uint64_t save_retry_ms; /* earliest time of the next Raft snapshot */
     bool has_kept_log;      /* the last Raft snapshot skipped its compaction */
     bool is_stopping;
+    int fence_err;          /* if is_fenced: the reply to new requests */
     bool is_fenced;         /* implies is_stopping (stop.c) */
     bool is_short_of_space; /* requests that need disk space are rejected */
     bool is_disk_exhausted; /* all proposals are rejected */
@@ -630,7 +631,7 @@ bool core_is_draining(const struct core *c);
 /* Returns true from CORE_EV_PREPARE_STOP on, and on a fenced member. */
 bool core_is_shutting_down(const struct core *c);
 /* Stops all participation in the cluster after the data files were lost. */
-void core_fence(struct core *c);
+void core_fence(struct core *c, int err);
 /* Fails the proposals of a fenced member whose timeout has passed. */
 void core_parked_expire(struct core *c);
 /* Returns true while proposals of a fenced member wait for their timeout. */

@@ -9,7 +9,7 @@
  * The caller owns the memory, but must not modify a request between submission and reply.
  * Everything that it points to must stay valid for that time, unless the field is marked "copied".
  * Any request can fail with ERR_RPC_TOO_MANY_REQUESTS, ERR_RPC_STOPPED or ERR_RPC_CONTEXT_CANCELED.
- * On a fenced member, all but CORE_VIEW fail with ERR_RPC_DATA_FILES_LOST. On a read-only member,
+ * On a fenced member, all but CORE_VIEW fail with the error of CORE_EV_FENCE. On a read-only member,
  * writes fail with ERR_RPC_READ_ONLY. For a standby, see core_standby_check.
  *
  * Thread: main.

@@ -85,8 +85,10 @@ void core_stop_init(struct core *c)
     list_init(&c->stop.parked);
 }
 
-void core_fence(struct core *c)
+void core_fence(struct core *c, int err)
 {
+    ensure(err != 0);
+    c->fence_err = err;
     c->is_fenced = true;
     if (!c->stop.is_requested && c->fatal == 0) {
         core_proposals_park(c, &c->stop.parked);
@@ -108,7 +110,7 @@ int core_stop_admit(const struct core *c, const struct core_request *r)
         return ERR_RPC_STOPPED;
     }
     if (r->kind != CORE_VIEW) {
-        return ERR_RPC_DATA_FILES_LOST;
+        return c->fence_err;
     }
     return core_is_overloaded(c) ? ERR_RPC_TOO_MANY_REQUESTS : 0;
 }

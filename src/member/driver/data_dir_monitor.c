@@ -23,13 +23,22 @@
 
 enum { FILES_CHECK_MS = 500 };
 
+static void fence(struct driver *d, int reply)
+{
+    struct core_event ev = {.type = CORE_EV_FENCE, .err = reply};
+    d->is_fenced = true;
+    driver_step(d, &ev);
+    if (d->config.on_fenced != NULL) {
+        d->config.on_fenced(d->config.arg);
+    }
+}
+
 void driver_fence(struct driver *d, const char *file, const char *dir, int err)
 {
     ensure(err != 0);
     if (d->is_fenced || d->is_failed) {
         return;
     }
-    d->is_fenced = true;
     (void)snprintf(d->files.lost_text, sizeof(d->files.lost_text), "%s in %s was %s", file, dir,
                    err == ERR_NOT_FOUND ? "removed or renamed"
                    : err == ERR_EXISTS  ? "replaced"
@@ -40,16 +49,26 @@ void driver_fence(struct driver *d, const char *file, const char *dir, int err)
               "credentials, before you stop it",
               LOG_STR("endpoint", d->config.advertise_client_urls),
               LOG_STR("detail", d->files.lost_text));
-    struct core_event ev = {.type = CORE_EV_FENCE};
-    driver_step(d, &ev);
-    if (d->config.on_fenced != NULL) {
-        d->config.on_fenced(d->config.arg);
+    fence(d, ERR_RPC_DATA_FILES_LOST);
+}
+
+bool driver_fence_replaced(struct driver *d)
+{
+    struct core_status status;
+    core_status(d->core, &status);
+    if (d->is_fenced || d->is_failed) {
+        return true;
     }
+    if (d->install.install != NULL || status.applied < status.committed) {
+        return false;
+    }
+    fence(d, ERR_RPC_REPLACED);
+    return true;
 }
 
 const char *driver_lost_files(const struct driver *d)
 {
-    return d->is_fenced ? d->files.lost_text : NULL;
+    return d->files.lost_text[0] != '\0' ? d->files.lost_text : NULL;
 }
 
 uint64_t driver_free_bytes(const struct driver *d)

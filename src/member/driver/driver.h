@@ -145,7 +145,7 @@ struct driver_config {
     void (*on_auth_changed)(void *arg);
     /* The cluster has removed this member. Log it and stop. */
     void (*on_removed)(void *arg);
-    /* The data files are lost (driver_lost_files), so only CORE_VIEW is served from now on. Called
+    /* The data files are lost, or the cluster was replaced, so only CORE_VIEW is served from now on. Called
      * at most once. */
     void (*on_fenced)(void *arg);
     /* Follows on_fenced, unless the member stops first. All applied entries are now in the open
@@ -259,6 +259,9 @@ const struct driver_stats *driver_stats(const struct driver *d);
 /* NULL, or a description of the removed or replaced file that has fenced this member. Valid until
  * driver_close. */
 const char *driver_lost_files(const struct driver *d);
+/* Fences a member whose cluster was replaced. Returns false, and must be repeated, while committed
+ * entries are not applied, because `snapshot save` would lack them. Stop the transport first. */
+bool driver_fence_replaced(struct driver *d);
 /* Returns true if the ticks were late for more than half of the last 5 s window. */
 bool driver_is_cpu_starved(const struct driver *d);
 /* Returns true if corrupt pages remain and none was repaired for 30 s. An operator must act. */

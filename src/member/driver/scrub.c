@@ -71,7 +71,7 @@ static void report_unrepaired(struct driver *d)
         log_info("all corrupt pages have been repaired");
         s->is_repair_stuck = false;
     } else if (!s->is_repair_stuck && now - s->progress_ms >= REPAIR_TIMEOUT_MS) {
-        log_error(d->is_fenced
+        log_error(driver_lost_files(d) != NULL
                       ? "corrupt pages could not be repaired; do not restart this member, because "
                         "it holds the last open copy of its data"
                       : "corrupt pages could not be repaired; restart this member to replace its "

@@ -55,6 +55,8 @@ void machine_status_encode(const struct machine_status *p, struct buf *out)
         const struct restore_machine *m = &p->machine;
         line_add(out, "data-dir", m->data_dir);
         line_add(out, "join", m->join_list);
+        line_add(out, "replacement", p->replacement);
+        buf_append_cstr(out, p->is_replaced ? "replaced 1\n" : "");
         buf_printf(
             out,
             "standby-of %d\nquota %" PRIu64 "\nfree %" PRIu64 "\noverhead %" PRIu64
@@ -74,6 +76,7 @@ static int field_decode(struct machine_status *p, struct slice key, struct slice
                  {"token", &p->token},
                  {"problem", &p->problem},
                  {"markers", &p->markers},
+                 {"replacement", &p->replacement},
                  {"voters", &p->voters},
                  {"learners", &p->learners},
                  {"data-dir", &p->machine.data_dir},
@@ -99,6 +102,7 @@ static int field_decode(struct machine_status *p, struct slice key, struct slice
         p->has_lost_files |= slice_equal_cstr(key, "lost-files");
         p->has_data |= slice_equal_cstr(key, "data");
         p->machine.has_standby_source |= slice_equal_cstr(key, "standby-of");
+        p->is_replaced |= slice_equal_cstr(key, "replaced");
         p->is_unusable |= slice_equal_cstr(key, "unusable");
         p->accepts_writes |= slice_equal_cstr(key, "accepts-writes");
     }

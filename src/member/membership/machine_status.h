@@ -71,6 +71,8 @@ struct machine_status {
     struct slice voters, learners; /* from machine_status_members_append */
     struct restore_machine machine;
     /* Only if `machine` is reported. */
+    struct slice replacement;        /* backup/restore/replacement.h */
+    bool is_replaced;                /* that record has stopped its member */
     bool is_unusable;                /* its member cannot run on its data */
     bool accepts_writes;             /* its member has a leader, and no CORRUPT alarm */
     uint64_t member_id, leased_keys; /* of its running member */

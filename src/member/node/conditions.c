@@ -178,6 +178,13 @@ void node_conditions(void *arg, struct condition_set *set)
         condition_raise_if(set, CONDITION_DATA_DIVERGED, core_is_diverged(driver_core(driver)));
         return;
     }
+    if (node_is_replaced(n)) {
+        struct buf detail = BUF_INIT;
+        node_replacement_describe(n, &detail);
+        condition_raise(set, CONDITION_CLUSTER_REPLACED, "%s", buf_cstr(&detail));
+        buf_deinit(&detail);
+        return;
+    }
     collect_alarms(driver_core(driver), set);
     collect_raft(n, set);
     collect_quota(n, set);

@@ -7,10 +7,12 @@
 
 #include "node/node.h"
 #include "autopilot/autopilot.h"
+#include "backup/restore/replacement.h"
 #include "backup/uploader/agent.h"
 #include "integrity/hash_check_runner.h"
 #include "integrity/divergence_check.h"
 #include "integrity/page_repair.h"
+#include "membership/initial_cluster.h"
 #include "net/http_request.h"
 #include "peer/endpoints.h"
 #include "peer/peer.h"
@@ -39,11 +41,21 @@ struct marker_watch {
     struct restore_space found_space;
 };
 
+struct replacement_watch {
+    struct replacement_record record;
+    bool is_unsaved;
+    struct env_timer poll_timer, fence_timer;
+    struct initial_cluster list;
+    struct listed_machine *machines;
+    size_t machine_count;
+};
+
 struct node {
     struct node_config config;
     struct node_parts parts;
     enum node_stage stage;
     bool has_failed;
+    bool is_isolated;
     bool is_clients_ended;
     bool is_peers_ended;
     bool is_backup_stopping;
@@ -55,6 +67,7 @@ struct node {
     struct page_repair page_repair;
     struct divergence_check divergence;
     struct marker_watch marker_watch;
+    struct replacement_watch replacement;
 
     /* Clients. */
     struct httpapi *httpapi;
@@ -75,6 +88,16 @@ struct node {
 
 /* Ends the node if all of its components have stopped. */
 void node_maybe_end(struct node *n);
+
+/* Ends the member's work for clients, peers and the backup, for good. Its calls fail with `err`, and
+ * the others count it as down. Only the first call has an effect. */
+void node_isolate(struct node *n, int err);
+
+/* replacement_watch.c */
+/* Stops the member at once if its record or the startup's answers demand it, and starts polling. */
+void node_replacement_watch_start(struct node *n);
+/* Stops polling, and cancels the requests. */
+void node_replacement_watch_stop(struct node *n);
 
 /* marker_watch.c */
 /* Starts polling the restore marker, if the member has --join. */

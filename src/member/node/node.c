@@ -68,6 +68,9 @@ static void on_initial_check(void *arg, int err, const char *text)
 static void on_ready(void *arg)
 {
     struct node *n = arg;
+    if (n->is_isolated) {
+        return;
+    }
     if (n->config.has_initial_corrupt_check) {
         advance(n, NODE_CHECKING);
         hash_check_runner_run_initial(n->checker, on_initial_check, n);
@@ -119,6 +122,7 @@ void node_start(struct node *n)
     }
     node_marker_watch_start(n);
     driver_start(n->parts.driver);
+    node_replacement_watch_start(n);
 }
 
 /* ---- shutdown: the member and its clients stop concurrently ---- */
@@ -180,24 +184,32 @@ static void on_auth_changed(void *arg)
     service_on_auth_changed(n->parts.service);
 }
 
-/* The data files are lost. Without its transport the member counts as down for the others. */
-static void on_fenced(void *arg)
+void node_isolate(struct node *n, int err)
 {
-    struct node *n = arg;
-    if (n->stage < NODE_DRAINING) {
+    if (n->stage < NODE_DRAINING && !n->is_isolated) {
+        n->is_isolated = true;
         backup_agent_prepare_stop(n->parts.backup);
-        node_listeners_pause(n, false);
         hash_check_runner_stop(n->checker);
         /* etcd's Go client does not retry a rejected write elsewhere. Clients of a sole member
          * have no other endpoint, so they get the error, which explains the problem. */
-        if (core_members(driver_core(n->parts.driver))->count != 1) {
+        if (core_members(driver_core(n->parts.driver))->count != 1 || node_is_replaced(n)) {
             net_server_withdraw(n->parts.net);
         }
-        service_fence(n->parts.service);
+        service_fence(n->parts.service, err);
         /* The others may be recreated empty, and their majority must not block `snapshot save`. */
         divergence_check_stop(&n->divergence, NULL);
     }
     peer_transport_stop(n->parts.transport);
+}
+
+/* A replaced member is already isolated, so any other has lost its data files. */
+static void on_fenced(void *arg)
+{
+    struct node *n = arg;
+    if (n->stage < NODE_DRAINING) {
+        node_listeners_pause(n, false);
+    }
+    node_isolate(n, ERR_RPC_DATA_FILES_LOST);
 }
 
 /* The transport may stop now: the leadership transfer is over and everything is committed. */
@@ -244,6 +256,7 @@ void node_stop(struct node *n)
     }
     advance(n, NODE_DRAINING);
     node_marker_watch_stop(n);
+    node_replacement_watch_stop(n);
     if (n->autopilot != NULL) {
         autopilot_stop(n->autopilot);
     }

@@ -129,8 +129,10 @@ struct node_config {
     bool
         has_join_list; /* --join; driver.initial_cluster is its list, and driver.is_existing_cluster is set */
     struct restore_markers markers; /* as the startup has read them */
-    bool has_standby_source;        /* --standby-of */
-    const char *real_data_dir;      /* driver.data_dir, absolute and without links; may be NULL */
+    /* What the listed machines have just answered at /cairn/restore, or NULL. Valid until node_start. */
+    const struct strv *startup_answers;
+    bool has_standby_source;   /* --standby-of */
+    const char *real_data_dir; /* driver.data_dir, absolute and without links; may be NULL */
     bool has_json_gateway;
     bool has_pprof;
     const struct strv *cors; /* NULL allows all, as for host_whitelist */
@@ -204,6 +206,10 @@ void node_start(struct node *n);
 /* Starts a graceful shutdown; on_ended follows later. Idempotent. The node must have been
  * started. */
 void node_stop(struct node *n);
+/* Returns true if the member has stopped because a restore has replaced its cluster. */
+bool node_is_replaced(const struct node *n);
+/* Appends the revision of such a member, and the two commands that end its state. */
+void node_replacement_describe(const struct node *n, struct buf *out);
 /* Reports the end of the verification that on_backup_verifiable started. `problem` is why it has no
  * result, or "" if the result is in the repository. */
 void node_verification_ended(struct node *n, const char *problem);

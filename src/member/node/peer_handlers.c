@@ -197,13 +197,16 @@ static void handle_restore_status(void *arg, struct buf *out)
     struct core *core = driver_core(n->parts.driver);
     struct core_status now;
     core_status(core, &now);
-    struct buf markers = BUF_INIT, voters = BUF_INIT, learners = BUF_INIT;
+    struct buf markers = BUF_INIT, voters = BUF_INIT, learners = BUF_INIT, record = BUF_INIT;
+    replacement_encode(&n->replacement.record, &record);
     restore_markers_encode(&n->config.markers, &markers);
     machine_status_members_append(core_members(core), &voters, &learners);
     const struct machine_status status = {
         .name = slice_cstr(n->config.driver.name),
         .markers = buf_slice(&markers),
         .has_data = true,
+        .replacement = buf_slice(&record),
+        .is_replaced = node_is_replaced(n),
         .has_lost_files = driver_lost_files(n->parts.driver) != NULL,
         .position = {.cluster_id = core_cluster_id(core), .revision = (uint64_t)core_rev(core)},
         .voters = buf_slice(&voters),
@@ -214,6 +217,7 @@ static void handle_restore_status(void *arg, struct buf *out)
         .member_id = core_member_id(core),
         .leased_keys = core_leased_key_count(core)};
     machine_status_encode(&status, out);
+    buf_deinit(&record);
     buf_deinit(&markers);
     buf_deinit(&voters);
     buf_deinit(&learners);

@@ -87,8 +87,8 @@ bool service_admit(void *arg, struct grpc_call *call, struct slice msg)
         reject_diverged(s, call);
         return false;
     }
-    if (s->is_fenced && !is_allowed_when_fenced(grpc_call_method(call))) {
-        err = ERR_RPC_DATA_FILES_LOST;
+    if (s->fence_err != 0 && !is_allowed_when_fenced(grpc_call_method(call))) {
+        err = s->fence_err;
     } else if (semver_is_none(core_cluster_version(s->core))) {
         err = ERR_RPC_NOT_CAPABLE;
     } else if (core_is_learner(s->core) && !is_allowed_on_learner(grpc_call_method(call), msg)) {

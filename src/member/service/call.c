@@ -449,7 +449,8 @@ static void on_probe_reply(struct core_request *r)
 void service_probe(struct service *s, bool is_serializable, void (*on_done)(void *arg, int err),
                    void *arg)
 {
-    if (s->is_fenced && is_serializable) { /* /livez must pass: a restart would destroy the data */
+    if (s->fence_err != 0 &&
+        is_serializable) { /* /livez must pass: a restart would destroy the data */
         on_done(arg, 0);
         return;
     }

@@ -208,7 +208,7 @@ static void list_on_message(struct grpc_call *call, struct slice msg)
         return;
     }
     /* The core of a fenced member serves no reads, but `doctor` needs the member list. */
-    bool is_direct = service_of(call)->is_fenced && is_linearizable == 0;
+    bool is_direct = service_of(call)->fence_err != 0 && is_linearizable == 0;
     if (is_direct && !service_authorize(call, SERVICE_ANY_USER)) {
         return;
     }

@@ -18,8 +18,9 @@ struct health_watch {
 
 static int current_status(const struct service *s)
 {
-    return s->is_fenced || (s->o.stops_on_defrag && s->defrags_in_flight > 0) ? HEALTH_NOT_SERVING
-                                                                              : HEALTH_SERVING;
+    return s->fence_err != 0 || (s->o.stops_on_defrag && s->defrags_in_flight > 0)
+               ? HEALTH_NOT_SERVING
+               : HEALTH_SERVING;
 }
 
 static void append_status(struct buf *out, int status)
@@ -98,9 +99,9 @@ void health_on_defrag(struct service *s, bool is_starting)
     }
 }
 
-void service_fence(struct service *s)
+void service_fence(struct service *s, int err)
 {
-    s->is_fenced = true;
+    s->fence_err = err;
     notify_watches(s);
     service_stop(s);
     logins_start(s); /* `snapshot save` may need a token */

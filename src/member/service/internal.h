@@ -115,7 +115,7 @@ struct service {
     struct sessions *sessions;
     struct list health_watches; /* Health.Watch streams for the service name "" */
     unsigned defrags_in_flight;
-    bool is_fenced;              /* set by service_fence */
+    int fence_err;               /* from service_fence; 0: not fenced */
     size_t jobs_in_flight;       /* jobs on the worker pool */
     size_t open_calls;           /* begun and not yet ended */
     void (*on_ended)(void *arg); /* set by service_drain */

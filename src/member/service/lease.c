@@ -258,8 +258,8 @@ static void keep_alive_on_message(struct grpc_call *call, struct slice msg)
 {
     struct keep_alive *k = keep_alive_of(call);
     struct service *s = service_of(call);
-    if (s->is_fenced) { /* the lease could expire while the renewal waits for a leader */
-        service_reject(call, ERR_RPC_DATA_FILES_LOST);
+    if (s->fence_err != 0) { /* the lease could expire while the renewal waits for a leader */
+        service_reject(call, s->fence_err);
         keep_alive_end(k);
         return;
     }

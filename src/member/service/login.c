@@ -276,7 +276,7 @@ static void propose_login(struct login *l)
         auth_tokens_prefix(tokens, env_of(l)->rand, &prefix);
     }
     buf_clear(&l->response);
-    if (l->service->is_fenced) {
+    if (l->service->fence_err != 0) {
         login_locally(l, buf_slice(&prefix));
         buf_deinit(&prefix);
         return;
@@ -492,7 +492,7 @@ void authenticate_on_message(struct grpc_call *call, struct slice msg)
     struct login *l = login_begin(call);
     buf_append_slice(&l->name, r.text[1]);
     buf_append_slice(&l->password, r.text[2]);
-    if (l->service->is_fenced) {
+    if (l->service->fence_err != 0) {
         check_password(l);
         return;
     }

@@ -137,10 +137,10 @@ void service_start(struct service *s);
 /* Stops background work, cancels requests to peers, and ends watch, lock and election streams. Call
  * it before driver_stop. */
 void service_stop(struct service *s);
-/* Fences the member after its data files are lost (driver_config.on_fenced). Ends all streams as
+/* Fences the member, whose calls fail with `err` from now on. Ends all streams as
  * service_stop does, and rejects every later call except those that `snapshot save` and `doctor`
  * need. Allowed only before service_stop, which must still follow. */
-void service_fence(struct service *s);
+void service_fence(struct service *s, int err);
 /* Waits for the jobs and core requests of calls that have already ended, because they still use the
  * driver. Call it after the last gRPC call. on_ended runs once, possibly before this function
  * returns or from inside the driver. After that, the driver and the service may be destroyed. */

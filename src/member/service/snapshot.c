@@ -102,7 +102,7 @@ static void snapshot_end(struct snapshot *sn)
 /* A fenced member holds the last open copy of its database, which a restart would destroy. */
 static void fail_corrupt(const struct service *s, struct grpc_call *call)
 {
-    if (s->is_fenced) {
+    if (s->fence_err == ERR_RPC_DATA_FILES_LOST) {
         grpc_call_fail_code(call, GRPC_UNAVAILABLE,
                             "cairn: the database of this member is corrupt, and its data files "
                             "were removed or replaced. Do not stop or restart the member: it holds "

@@ -39,6 +39,7 @@ static uint64_t start_revision_min(const struct manual_restore *m)
 {
     const struct startup *st = m->st;
     uint64_t highest = u64_max(machines_revision(m), (uint64_t)m->point.revision);
+    highest = u64_max(highest, m->recorded_revision);
     for (size_t i = 0; i < st->peer_count; i++) {
         const struct restore_markers *list = &st->peers[i].markers;
         for (const struct restore_marker *e = list->items; e < list->items + list->count; e++) {
@@ -313,6 +314,10 @@ static void mistakes_print(const struct manual_restore *m)
         manual_print(m, "The restore of %s has succeeded. This is a new one.", time);
     }
     mem_free(origin);
+    if (m->record.id_count == 0) {
+        manual_print(m, "Warning: no machine or backup reports the ID of an old cluster. If one "
+                        "returns with its disks, nothing will stop it.");
+    }
     if (m->options->source == RESTORE_FROM_DISK && m->options->path[0] != '\0') {
         manual_print(m,
                      "Warning: another machine may have a newer copy of this directory. Run this "
@@ -539,7 +544,11 @@ static int stage(struct manual_restore *m)
 
 static int commit(struct manual_restore *m)
 {
-    int err = repository_write(m);
+    int err = manual_record_stage(m);
+    if (err != 0) {
+        return err;
+    }
+    err = repository_write(m);
     if (err == ERR_IO && manual_should_retry(m)) {
         return 0; /* the machines are polled again before the next attempt */
     }
@@ -573,8 +582,8 @@ static int perform(struct manual_restore *m, enum coordinator_step step)
         m->facts.is_confirmed = true;
         return m->options->is_dry_run ? 0 : ask(m, RESTORE_ASK_START);
     case COORDINATOR_ASK_QUORUM:
-        manual_print(m, "The excluded machines are a quorum of the old cluster. If they run, or "
-                        "start before `cairnctl rejoin`, there will be two clusters.");
+        manual_print(m, "The excluded machines are a quorum of the old cluster. If they run and "
+                        "cannot reach the restored cluster, both will serve.");
         m->is_quorum_confirmed = true;
         return ask(m, RESTORE_ASK_QUORUM);
     case COORDINATOR_MARK: return mark(m);
@@ -612,6 +621,7 @@ static int attempt_begin(struct manual_restore *m)
         err = ERR_INVALID;
     }
     m->marker.cluster_id = cluster.cluster_id;
+    m->stored_cluster_id = startup_stored_ids(&st->staging).cluster_id;
     restore_new_cluster_deinit(&cluster);
     return err;
 }
@@ -621,6 +631,7 @@ static int attempt_run(struct manual_restore *m)
     int err = attempt_begin(m);
     while (err == 0 && m->marker.phase != RESTORE_COMMITTED &&
            !(m->options->is_dry_run && m->facts.is_confirmed)) {
+        manual_record_update(m);
         facts_update(m);
         enum coordinator_step step = coordinator_decide(&m->facts);
         err = perform(m, step);
@@ -716,7 +727,7 @@ static void finish(struct manual_restore *m)
     (void)!restore_markers_end(&st->staging, m->marker.cluster_id, &st->reason);
     if (m->options->without[0] != '\0') {
         manual_print(
-            m, "Keep the members of %s stopped until you have run there: cairnctl rejoin %" PRIx64,
+            m, "If a machine of %s returns with its old data, run there: cairnctl rejoin %" PRIx64,
             m->options->without, m->marker.cluster_id);
     }
     if (st->fetch.store != NULL) {

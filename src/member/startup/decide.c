@@ -44,9 +44,11 @@ static enum startup_row decide_with_data(const struct startup_facts *f)
         f->state != STARTUP_DATABASE_ONLY) {
         return STARTUP_ROW_RESYNC;
     }
+    if (f->database == STARTUP_DATABASE_UNUSABLE) {
+        return STARTUP_ROW_DATABASE_UNUSABLE;
+    }
     /* A marked member that got no replacement still votes. It serves no diverged database. */
-    return f->database == STARTUP_DATABASE_UNUSABLE ? STARTUP_ROW_DATABASE_UNUSABLE
-                                                    : STARTUP_ROW_START;
+    return f->has_join_list && !f->has_asked_list ? STARTUP_ROW_ASK_LIST : STARTUP_ROW_START;
 }
 
 /* ---- an empty machine with --join, which refuses only contradictory settings ---- */

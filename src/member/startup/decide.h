@@ -74,6 +74,7 @@ struct startup_facts {
     enum startup_database database;
     bool may_resync; /* allowed by the settings, and not tried yet */
     bool is_standby_open;
+    bool has_asked_list;
 
     /* The other machines and the repository. The remaining fields are valid only if is_observed. */
     bool is_observed;
@@ -86,8 +87,9 @@ struct startup_facts {
 };
 
 enum startup_action {
-    STARTUP_OBSERVE, /* read the repository and poll the peers */
-    STARTUP_START,   /* open the existing member; never creates one */
+    STARTUP_OBSERVE,  /* read the repository and poll the peers */
+    STARTUP_ASK_LIST, /* collect the replacement records, which the member then obeys */
+    STARTUP_START,    /* open the existing member; never creates one */
     STARTUP_RESYNC,
     STARTUP_AWAIT_DATA,
     STARTUP_SET_ASIDE,

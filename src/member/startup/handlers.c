@@ -69,6 +69,7 @@ static void on_restore(void *arg, struct net_http_req *req)
     bool is_empty = !status.is_marked && !status.is_unusable;
     if (!is_empty) {
         status.has_data = st->is_unusable || startup_has_data(st->facts.state);
+        status.replacement = buf_slice(&st->replacement);
         status.position = st->position;
         status.voters = buf_slice(&st->voters);
         status.learners = buf_slice(&st->learners);

@@ -58,7 +58,9 @@ struct startup_peer {
     struct buf body; /* its /cairn/restore response; `status` borrows from it */
     struct machine_status status;
     struct restore_markers markers; /* from `status` */
-    struct slice reported_name;     /* this and the next: also if `status` was discarded */
+    struct slice reported_name;     /* this and the next three: also if `status` was discarded */
+    uint64_t reported_cluster_id;
+    struct slice replacement;
     struct restore_machine machine;
     struct startup_live_peer live;
     uint64_t unlinked_revision; /* of a running member that has lost its files; otherwise 0 */
@@ -115,7 +117,7 @@ struct startup {
     struct restore_markers markers;
     struct restore_marker marker; /* the one that holds this machine; cluster_id 0: none */
     struct restore_position position;
-    struct buf voters, learners; /* see machine_status */
+    struct buf voters, learners, replacement; /* see machine_status */
     struct strv machines; /* in the command: all that it polls, as NAME=URL, this one first */
 
     struct startup_peer peers[STARTUP_PEERS_MAX];
@@ -187,7 +189,7 @@ void startup_repository_close(struct startup *st);
 struct restore_staging startup_manual_staging(const struct startup *st);
 /* Returns the member and cluster ID in the WAL, or zeros. */
 struct wal_metadata startup_stored_ids(const struct restore_staging *dirs);
-/* Sets st->position, st->voters and st->learners from what is readable on the disk. */
+/* Sets st->position, st->voters, st->learners and st->replacement from what is readable on the disk. */
 void startup_position_read(struct startup *st);
 /* Reads st->markers, and sets st->marker and the facts about it. For a marked machine, it also
  * inspects the disk. */
@@ -243,6 +245,8 @@ void startup_discard(struct startup *st);
 /* Polls every machine that --initial-cluster or the plan names, waits for all responses, and
  * updates st->live and the facts about the peers. */
 void startup_poll_peers(struct startup *st);
+/* Polls only the status of the listed machines, for at most 2 s, and sets facts.has_asked_list. */
+void startup_list_ask(struct startup *st);
 /* If no member runs, appends what each machine has answered. */
 void startup_peers_describe(const struct startup *st, struct buf *out);
 /* Sets the fields of `d` that describe peers. They borrow from the last poll and from `clusters`. */

@@ -39,6 +39,8 @@ struct manual_restore_options {
     int (*confirm)(void *arg, enum restore_question question, struct buf *error);
 
     /* Only for manual_restore_run. */
+    /* Asks which of the printed timelines to restore. Returns 0 and a number above 0, or an error. */
+    int (*ask_timeline)(void *arg, uint32_t *out, struct buf *error);
     enum restore_source source;
     const char *path; /* of the snapshot; or of a data directory, if not the member's own */
     struct env_file *snapshot; /* NULL: it comes from read_input */

@@ -8,6 +8,7 @@
 #ifndef STARTUP_MANUAL_RESTORE_INTERNAL_H
 #define STARTUP_MANUAL_RESTORE_INTERNAL_H
 
+#include "backup/restore/replacement.h"
 #include "startup/coordinator_decide.h"
 #include "startup/internal.h"
 #include "startup/manual_restore.h"
@@ -44,6 +45,10 @@ struct manual_restore {
     struct restore_key_counts keys;         /* of `file`; before that, as far as they are known */
     uint64_t disk_cluster_id;               /* with --from-disk */
     struct restore_point confirmed;         /* as it is on the disk */
+    uint32_t answered_timeline;             /* 0: the administrator was not asked for one */
+    uint64_t stored_cluster_id;             /* in this machine's WAL; 0: unknown */
+    struct replacement_record record;       /* of the new cluster, from all polls so far */
+    uint64_t recorded_revision; /* the highest first revision in the machines' records */
 };
 
 /* manual_restore.c */
@@ -93,6 +98,12 @@ MUST_USE int manual_space_check(const struct manual_restore *m, uint64_t bytes);
 MUST_USE int manual_machines_check(struct manual_restore *m);
 /* Fails if m->disk_cluster_id accepts writes. May poll for a few election timeouts. */
 MUST_USE int manual_disk_quorum_check(struct manual_restore *m);
+
+/* restore_record.c */
+/* Adds what the last poll and the repository show to m->record. */
+void manual_record_update(struct manual_restore *m);
+/* Completes m->record, and writes it into the staged member. */
+MUST_USE int manual_record_stage(struct manual_restore *m);
 
 /* restore_keys.c */
 /* Counts the keys of a database. Returns an error of mvcc_file_each_key, without a message. */

@@ -10,6 +10,7 @@
 #include <inttypes.h>
 
 #include "backup/restore/offline_member.h"
+#include "backup/restore/replacement.h"
 #include "base/log.h"
 #include "startup/internal.h"
 #include "wal/wal.h"
@@ -66,6 +67,10 @@ void startup_position_read(struct startup *st)
         st->position.revision = (uint64_t)origin.start_revision; /* of an earlier restore */
     }
     machine_status_members_append(&m.members, &st->voters, &st->learners);
+    struct replacement_record record;
+    replacement_load(dirs.disk, dirs.data_dir, &record);
+    buf_clear(&st->replacement);
+    replacement_encode(&record, &st->replacement);
     offline_member_close(&m);
     buf_deinit(&cause);
 }

@@ -148,8 +148,32 @@ static void on_members(void *arg, const struct net_response *a)
     poll_done(peer);
 }
 
-/* Accepts a status only with the expected name, because an address may lead back to this
- * machine. */
+/* Accepts a status only with the expected name, because an address may lead back to this machine. */
+static bool status_store(struct startup_peer *peer, struct slice body)
+{
+    buf_append_slice(&peer->body, body);
+    bool is_valid = machine_status_decode(buf_slice(&peer->body), &peer->status) == 0 &&
+                    slice_equal_cstr(peer->status.name, peer->name) &&
+                    restore_markers_decode(peer->status.markers, &peer->markers) == 0;
+    peer->reported_name = peer->status.name;
+    if (!is_valid) {
+        peer->status = (struct machine_status){0};
+    }
+    peer->machine = peer->status.machine;
+    peer->reported_cluster_id = peer->status.position.cluster_id;
+    peer->replacement = peer->status.replacement;
+    return is_valid;
+}
+
+static void on_status_only(void *peer, const struct net_response *a)
+{
+    if (a->err == 0 && a->status == MACHINE_STATUS_NOT_EMPTY &&
+        a->body.len <= MACHINE_STATUS_BYTES_MAX) {
+        (void)status_store(peer, a->body);
+    }
+    poll_done(peer);
+}
+
 static void on_status(void *arg, const struct net_response *a)
 {
     struct startup_peer *peer = arg;
@@ -165,15 +189,7 @@ static void on_status(void *arg, const struct net_response *a)
         request_start(peer, "/members", on_members);
         return;
     }
-    buf_append_slice(&peer->body, a->body);
-    bool is_valid = machine_status_decode(buf_slice(&peer->body), &peer->status) == 0 &&
-                    slice_equal_cstr(peer->status.name, peer->name) &&
-                    restore_markers_decode(peer->status.markers, &peer->markers) == 0;
-    peer->reported_name = peer->status.name;
-    if (!is_valid) {
-        peer->status = (struct machine_status){0};
-    }
-    peer->machine = peer->status.machine;
+    bool is_valid = status_store(peer, a->body);
     if (peer->status.has_lost_files) { /* it does not serve, so it counts as silent */
         peer->unlinked_revision = peer->status.position.revision;
         peer->status = (struct machine_status){0};
@@ -185,6 +201,8 @@ static void on_status(void *arg, const struct net_response *a)
                    restore_markers_current(&peer->markers).cluster_id);
     } else if (peer->status.is_unusable) {
         buf_append_cstr(&peer->failure, "its data is unusable");
+    } else if (peer->status.is_replaced) {
+        buf_append_cstr(&peer->failure, "a restore has replaced its cluster");
     } else if (a->status != 200) {
         request_start(peer, "/members", on_members);
         return;
@@ -256,7 +274,8 @@ static void peers_add_configured(struct startup *st)
     buf_deinit(&members);
 }
 
-void startup_poll_peers(struct startup *st)
+static void status_poll(struct startup *st,
+                        void (*on_response)(void *arg, const struct net_response *a))
 {
     startup_peers_free(st);
     if (st->machines.count == 0) {
@@ -267,11 +286,23 @@ void startup_poll_peers(struct startup *st)
     }
     st->requests_in_flight = st->peer_count;
     for (size_t i = 0; i < st->peer_count; i++) {
-        request_start(&st->peers[i], MACHINE_STATUS_PATH, on_status);
+        request_start(&st->peers[i], MACHINE_STATUS_PATH, on_response);
     }
     while (st->requests_in_flight > 0) {
         startup_wait(st);
     }
+}
+
+void startup_list_ask(struct startup *st)
+{
+    startup_stop_listening(st); /* it must no longer answer that it is empty */
+    status_poll(st, on_status_only);
+    st->facts.has_asked_list = true;
+}
+
+void startup_poll_peers(struct startup *st)
+{
+    status_poll(st, on_status);
     live_peer_choose(st);
     facts_summarize(st);
     st->has_polled = true;

@@ -209,10 +209,37 @@ static int encryption_require(const struct startup *st)
     return ERR_INVALID;
 }
 
+/* Asks for the timeline if `latest` could mean several histories. */
+static int history_choose(struct manual_restore *m, const struct backup_timeline_info *timelines,
+                          size_t count)
+{
+    struct buf reason = BUF_INIT;
+    size_t chosen;
+    int err = backup_timeline_choose(timelines, count, 0, &chosen, &reason);
+    if (err == 0) {
+        err = backup_timeline_check_sole_history(timelines, count, chosen, &reason);
+    }
+    bool is_ambiguous = err == ERR_INVALID;
+    if (is_ambiguous) {
+        manual_print(m, "The backup has several histories: %s.", buf_cstr(&reason));
+    }
+    buf_deinit(&reason);
+    return is_ambiguous
+               ? m->options->ask_timeline(m->st->options.arg, &m->answered_timeline, m->st->error)
+               : 0;
+}
+
 static int point_fetch(struct manual_restore *m, struct backup_fetch *fetch,
                        const struct backup_timeline_info *timelines, size_t count)
 {
     uint32_t timeline = is_point_fixed(m) ? (uint32_t)m->confirmed.timeline : m->options->timeline;
+    if (timeline == 0 && m->options->target.kind == BACKUP_LATEST) {
+        int err = m->answered_timeline != 0 ? 0 : history_choose(m, timelines, count);
+        if (err != 0) {
+            return err;
+        }
+        timeline = m->answered_timeline;
+    }
     size_t chosen;
     return backup_fetch_target(fetch, timelines, count, timeline, target_of(m), m->file, &chosen,
                                &m->point, m->st->error);
@@ -549,7 +576,7 @@ static void newer_data_report(struct manual_restore *m)
             m->facts.lacks_newest_data = true;
         }
     }
-    if (backed_up > m->point.revision) {
+    if (backed_up > m->point.revision && m->answered_timeline == 0) {
         manual_print(m,
                      "The backup is newer: revision %" PRId64
                      ". To keep that, answer no, and run `cairnctl restore --to latest`.",
@@ -564,7 +591,8 @@ int manual_source_resolve(struct manual_restore *m)
     if (!is_own_disk(m->options) && !is_latest(m->options)) {
         return 0;
     }
-    int err = is_latest(m->options) && backup_timeline_same_end(&end, &m->backup_end)
+    int err = is_latest(m->options) && m->answered_timeline == 0 &&
+                      backup_timeline_same_end(&end, &m->backup_end)
                   ? 0
                   : source_read(m);
     if (err == 0) {

@@ -173,7 +173,16 @@ static int member_open(struct startup *st)
     st->options.config->markers = st->markers;
     st->options.config->driver.must_exist = st->result->has_data;
     error_facts_set(CAUSE_NONE, "");
+    struct strv answers = {0};
+    for (size_t i = 0; i < st->peer_count; i++) {
+        if (st->peers[i].replacement.len > 0) {
+            strv_add(&answers, buf_slice(&st->peers[i].body));
+        }
+    }
+    st->options.config->startup_answers = &answers;
     int err = st->options.open_member(st->options.arg, &cause);
+    st->options.config->startup_answers = NULL;
+    strv_deinit(&answers);
     st->is_open = err == 0;
     if (st->is_open && !st->result->has_data) { /* a failed first start keeps a staged member */
         staging_clear(st);
@@ -263,6 +272,7 @@ static int perform(struct startup *st, enum startup_row row)
 {
     switch (startup_action_of(row)) {
     case STARTUP_OBSERVE: return startup_observe(st);
+    case STARTUP_ASK_LIST: startup_list_ask(st); return 0;
     case STARTUP_START:
     case STARTUP_CREATE:
     case STARTUP_JOIN: return member_open(st);
@@ -309,7 +319,7 @@ void startup_destroy(struct startup *st)
 {
     struct buf *texts[] = {&st->plan,    &st->status,  &st->repo_newest, &st->repo_detail,
                            &st->failure, &st->problem, &st->refusal,     &st->reason,
-                           &st->stored,  &st->voters,  &st->learners};
+                           &st->stored,  &st->voters,  &st->learners,    &st->replacement};
     startup_stop_listening(st);
     startup_peers_free(st);
     startup_repository_close(st);

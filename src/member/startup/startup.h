@@ -4,7 +4,8 @@
  * decides (decide.h) and performs the result, in one loop. The server and the simulator both use it.
  *
  * Invariants:
- * - I1: A member with intact data starts without waiting for a peer or a repository.
+ * - I1: A member with intact data never waits for a repository. It waits for peers only with --join,
+ *   and for at most 2 s.
  * - I2: It installs restored data only for a `cairnctl restore` that has committed.
  * - I3: A failed start leaves nothing behind that changes the next decision.
  *
@@ -35,7 +36,7 @@ struct startup_options {
     bool is_set_to_restore; /* by the removed --restore or --restore-from; it creates no cluster */
     bool repairs;           /* --repair */
 
-    /* Opens the member with `config`. After ERR_DATABASE it may be called once more. */
+    /* Opens and starts the member with `config`. After ERR_DATABASE it may be called once more. */
     int (*open_member)(void *arg, struct buf *error);
     /* Completes a switch and calls standby_open, which seeds the directory unless it `has_data`. */
     int (*open_standby)(void *arg, bool has_data, struct buf *error);

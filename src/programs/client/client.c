@@ -387,7 +387,8 @@ static bool needs_other_member(const struct grpc_status *status)
 {
     int err = error_of(status);
     return err == ERR_RPC_NOT_SUPPORTED_FOR_LEARNER || err == ERR_RPC_DATA_FILES_LOST ||
-           err == ERR_RPC_DIVERGED || err == ERR_RPC_JOINING || err == ERR_RPC_RESTORING;
+           err == ERR_RPC_DIVERGED || err == ERR_RPC_REPLACED || err == ERR_RPC_JOINING ||
+           err == ERR_RPC_RESTORING;
 }
 
 /* The request was rejected without any effect, so even a write may be retried. */

@@ -227,6 +227,23 @@ int ctl_run_backup_log(struct cli_ctx *ctx)
 
 /* ---- get ---- */
 
+/* The file is meant for a restore, so `latest` must not stand for one of two histories. */
+static int snapshot_fetch(struct backup_cmd *c, const char *path, struct backup_point *out)
+{
+    if (cli_number(c->ctx, "timeline") == 0 && slice_equal_cstr(cli_text(c->ctx, "to"), "latest")) {
+        int err = backup_cmd_choose_timeline(c);
+        if (err != 0) {
+            return err;
+        }
+        err = backup_timeline_check_sole_history(c->timelines, c->timeline_count, c->chosen,
+                                                 c->error);
+        if (err != 0) {
+            return err;
+        }
+    }
+    return backup_cmd_fetch_point(c, path, out);
+}
+
 int ctl_run_backup_get(struct cli_ctx *ctx)
 {
     struct backup_cmd c;
@@ -242,7 +259,7 @@ int ctl_run_backup_get(struct cli_ctx *ctx)
     }
     int err = cmd_open(&c, ctx, 1);
     c.fetch.overrides.no_auth = cli_bool(ctx, "without-auth");
-    err = err != 0 ? err : backup_cmd_fetch_point(&c, path, &point);
+    err = err != 0 ? err : snapshot_fetch(&c, path, &point);
     err = err != 0 ? err : utl_db_append_checksum(c.env, path, c.error);
     if (err == 0) {
         backup_cmd_print_point(&c, &point, path);

@@ -86,7 +86,7 @@ struct restore {
     bool has_unit_settings;
     bool is_stdin_data; /* so it has no answers */
     bool is_answered;
-    enum answer answer;
+    struct buf answer;
     struct manual_restore_options options;
 };
 
@@ -114,7 +114,6 @@ static void on_no_answer(void *arg, int cause)
 
 static enum answer answer_parse(struct slice line)
 {
-    line = gocompat_trim(line);
     if (slice_equal_cstr(line, "yes") || slice_equal_cstr(line, "y")) {
         return ANSWER_YES;
     }
@@ -124,22 +123,24 @@ static enum answer answer_parse(struct slice line)
 static void on_answer(void *arg, struct slice line)
 {
     struct restore *r = arg;
-    r->answer = r->is_answered ? r->answer : answer_parse(line);
+    if (!r->is_answered) {
+        buf_append_slice(&r->answer, line);
+    }
     on_no_answer(r, 0);
 }
 
 /* On a terminal Ctrl-C ends only the question, so that the copy of the source is removed. */
-static enum answer answer_read(struct restore *r)
+static struct slice answer_read(struct restore *r)
 {
     struct os_stdin_reader *reader = NULL;
-    struct buf line = BUF_INIT;
     r->is_answered = false;
-    r->answer = ANSWER_NONE;
+    buf_clear(&r->answer);
+    ctl_flush(r->c);
     if (r->is_stdin_data || !os_is_tty(OS_STDIN)) {
-        if (!r->is_stdin_data && os_read_line(&line, ANSWER_BYTES_MAX) == 0) {
-            r->answer = answer_parse(buf_slice(&line));
+        if (!r->is_stdin_data && os_read_line(&r->answer, ANSWER_BYTES_MAX) != 0) {
+            buf_clear(&r->answer);
         }
-        on_status(r, buf_cstr(&line));
+        on_status(r, buf_cstr(&r->answer));
     } else if (os_signal_watch(r->env, SIGINT, on_no_answer, r) == 0) {
         int err =
             os_stdin_reader_start(r->env, ANSWER_BYTES_MAX, on_answer, on_no_answer, r, &reader);
@@ -149,8 +150,21 @@ static enum answer answer_read(struct restore *r)
         os_stdin_reader_stop(reader);
         os_signal_unwatch(r->env, SIGINT);
     }
-    buf_deinit(&line);
-    return r->answer;
+    return gocompat_trim(slice_cstr(buf_cstr(&r->answer)));
+}
+
+static int ask_timeline(void *arg, uint32_t *out, struct buf *error)
+{
+    struct restore *r = arg;
+    uint64_t number;
+    buf_append_cstr(&r->c->out, "Which timeline do you want to restore? (number) ");
+    if (gocompat_parse_uint(answer_read(r), 10, 32, &number) != 0 || number == 0) {
+        buf_append_cstr(error,
+                        "no timeline was chosen. In a script, answer with --timeline=NUMBER");
+        return ERR_CLOSED;
+    }
+    *out = (uint32_t)number;
+    return 0;
 }
 
 static int confirm(void *arg, enum restore_question question, struct buf *error)
@@ -173,8 +187,7 @@ static int confirm(void *arg, enum restore_question question, struct buf *error)
         return ERR_REJECTED;
     }
     buf_printf(&r->c->out, "%s (yes/no) ", questions[question].text);
-    ctl_flush(r->c);
-    enum answer answer = answer_read(r);
+    enum answer answer = answer_parse(answer_read(r));
     if (answer == ANSWER_YES) {
         return 0;
     }
@@ -339,6 +352,7 @@ static int restore_open(struct restore *r, struct ctl *c)
                                         .read_input = input_read,
                                         .other_trust = &r->other_trust,
                                         .clone = os_file_clone,
+                                        .ask_timeline = ask_timeline,
                                         .confirm = confirm};
     return 0;
 }
@@ -383,6 +397,7 @@ static void restore_close(struct restore *r)
         server_tls_watch_join(&r->tls_watch);
         os_env_destroy(r->env);
     }
+    buf_deinit(&r->answer);
     cms_key_free(r->key);
     config_deinit(&r->config);
     server_tls_close(&r->tls);

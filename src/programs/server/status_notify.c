@@ -187,6 +187,11 @@ static void on_timer(struct env_timer *timer)
         buf_append_cstr(&status,
                         "data files lost; run `cairnctl snapshot save` before stopping it");
         set_status(s, &status);
+    } else if (node_is_replaced(s->member)) {
+        struct buf status = BUF_INIT;
+        buf_append_cstr(&status, "a restore has replaced this cluster; ");
+        node_replacement_describe(s->member, &status);
+        set_status(s, &status);
     } else if (st.leader != 0) {
         report_leader(s, st.leader);
     } else {

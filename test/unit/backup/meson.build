@@ -1,6 +1,6 @@
 # One directory tests all modules of src/member/backup, because most tests write a backup and then restore it.
 backup_deps = [backup_uploader_dep, backup_recovery_dep]
-foreach name : ['object_name', 'time_marks', 'object_format', 'restore_plan', 'db_builder', 'retention', 'timeline_origin', 'status', 'uploader_election']
+foreach name : ['object_name', 'time_marks', 'object_format', 'restore_plan', 'db_builder', 'retention', 'timeline_origin', 'status', 'uploader_election', 'replacement']
   test('backup_' + name, executable('backup_' + name + '_test', name + '_test.c',
     include_directories: inc, dependencies: [backup_deps, sim_dep, cmocka_dep]),
     protocol: 'exitcode', suite: 'unit', timeout: 120)

@@ -18,6 +18,7 @@
 
 static const char *const actions[] = {
     [STARTUP_OBSERVE] = "read the repository and poll the peers",
+    [STARTUP_ASK_LIST] = "ask the listed machines, for at most 2 s",
     [STARTUP_START] = "start",
     [STARTUP_RESYNC] = "resync",
     [STARTUP_AWAIT_DATA] = "wait for up to five minutes",
@@ -76,6 +77,7 @@ static void on_decide(void *is_listed, const struct script_cmd *cmd, struct buf 
         .is_existing_cluster = script_has(cmd, "join") || script_has(cmd, "existing"),
         .marker = choice(cmd, "marker", "none held committed"),
         .is_marker_outdated = script_has(cmd, "outdated"),
+        .has_asked_list = !script_has(cmd, "unasked"),
         .is_data_arriving = script_has(cmd, "arriving"),
         .has_other_list = script_has(cmd, "other-list"),
         .identity = choice(cmd, "identity", "unknown own other-entry moved unlisted removed"),
@@ -106,7 +108,7 @@ static void on_command(void *arg, const struct script_cmd *cmd, struct buf *out)
         {"decide", 0,
          "arriving other-list identity restore join existing no-repository standby-of disk "
          "database marker outdated "
-         "no-resync "
+         "no-resync unasked "
          "repo peers standing named requested opposed",
          on_decide},
         {0}};
@@ -193,7 +195,13 @@ static const char *violation_with_data(const struct startup_facts *f, enum start
     }
     switch ((int)action) {
     case STARTUP_SET_ASIDE: return NULL;
+    case STARTUP_ASK_LIST:
+        return f->has_join_list && !f->has_asked_list ? NULL
+                                                      : "it asks for ever, or without a list";
     case STARTUP_START:
+        if (f->has_join_list && !f->has_asked_list) {
+            return "it starts although its cluster may have been replaced";
+        }
         return is_misplaced || (is_standby && !f->is_standby_open) ? "it mistakes its role"
                : f->database == STARTUP_DATABASE_UNUSABLE          ? "it opens for ever"
                                                                    : NULL;
@@ -246,7 +254,7 @@ static bool local_facts_set(uint32_t n, struct startup_facts *f)
     bool *flags[] = {&f->is_marker_outdated, &f->is_data_arriving,    &f->has_other_list,
                      &f->has_join_list,      &f->is_existing_cluster, &f->has_repository,
                      &f->has_standby_source, &f->may_resync,          &f->is_standby_open,
-                     &f->is_set_to_restore};
+                     &f->is_set_to_restore,  &f->has_asked_list};
     for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
         *flags[i] = digit(&n, 2);
     }

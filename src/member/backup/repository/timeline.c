@@ -144,6 +144,94 @@ static bool is_conflicting(const struct backup_timeline_info *timelines, size_t 
     return false;
 }
 
+/* Returns the timeline with which the cluster of `info` began, if a restore has reserved it. */
+static const struct backup_timeline_info *restore_of(const struct backup_timeline_info *timelines,
+                                                     size_t count,
+                                                     const struct backup_timeline_info *info)
+{
+    for (const struct backup_timeline_info *e = info;
+         e != NULL && e->timeline.cluster_id == info->timeline.cluster_id;
+         e = backup_timeline_parent(timelines, count, e)) {
+        if (e->has_origin && e->origin.start_revision != 0) {
+            return e;
+        }
+    }
+    return NULL;
+}
+
+/* Returns true if `restore`, which may be NULL, has replaced the cluster that wrote `other`. */
+static bool has_replaced(const struct backup_timeline_info *timelines, size_t count,
+                         const struct backup_timeline_info *restore,
+                         const struct backup_timeline_info *other)
+{
+    return restore != NULL && other->timeline.cluster_id != restore->timeline.cluster_id &&
+           other->revision < restore->origin.start_revision &&
+           root_of(timelines, count, other) == root_of(timelines, count, restore);
+}
+
+/* Finds the timeline that was written last. Returns true if it conflicts only with clusters that it
+ * has replaced, and those have stopped uploading. */
+static bool survivor_find(const struct backup_timeline_info *timelines, size_t count, size_t *out)
+{
+    size_t at = 0;
+    for (size_t i = 1; i < count; i++) {
+        at = timelines[i].time_s >= timelines[at].time_s ? i : at;
+    }
+    const struct backup_timeline_info *last = &timelines[at],
+                                      *restore = restore_of(timelines, count, last);
+    struct buf ignored = BUF_INIT;
+    bool is_alone = true;
+    for (const struct backup_timeline_info *e = timelines; is_alone && e < timelines + count; e++) {
+        bool is_outlived =
+            has_replaced(timelines, count, restore, e) && e->time_s + LATE_UPLOAD_S < last->time_s;
+        is_alone = e == last || e->revision == 0 || is_outlived ||
+                   (e < last && !is_conflicting(timelines, count, e, last, &ignored));
+    }
+    buf_deinit(&ignored);
+    *out = is_alone ? at : *out;
+    return is_alone;
+}
+
+/* Returns true if `old` got writes after the cluster of `current` had replaced it. An idle cluster
+ * uploads too, but its revision stays. */
+static bool has_late_writes(const struct backup_timeline_info *timelines, size_t count,
+                            const struct backup_timeline_info *old,
+                            const struct backup_timeline_info *current)
+{
+    const struct backup_timeline_info *restore = restore_of(timelines, count, current);
+    if (old->revision == 0 || current->revision == 0 ||
+        !has_replaced(timelines, count, restore, old)) {
+        return false;
+    }
+    const struct backup_origin *o = &restore->origin;
+    if (backup_timeline_is_same(old->timeline, o->parent) && o->parent_end_revision != 0) {
+        return old->revision > o->parent_end_revision;
+    }
+    return old > restore || old->time_s > o->time_s;
+}
+
+int backup_timeline_check_sole_history(const struct backup_timeline_info *timelines, size_t count,
+                                       size_t chosen, struct buf *error)
+{
+    const struct backup_timeline_info *c = &timelines[chosen];
+    for (const struct backup_timeline_info *e = timelines; e < timelines + count; e++) {
+        /* A replaced cluster that could not continue its timeline has begun the newest one. */
+        bool is_chosen_old = c->origin.is_same_cluster &&
+                             c->origin.parent.number < e->timeline.number &&
+                             has_late_writes(timelines, count, c, e);
+        if (is_chosen_old || has_late_writes(timelines, count, e, c)) {
+            buf_printf(
+                error,
+                "timeline %" PRIu32 " got writes after the restored cluster of timeline %" PRIu32
+                " had replaced it, so there is no default. Choose a timeline",
+                (is_chosen_old ? c : e)->timeline.number, (is_chosen_old ? e : c)->timeline.number);
+            timelines_describe(timelines, count, error);
+            return ERR_INVALID;
+        }
+    }
+    return 0;
+}
+
 int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t count,
                            uint32_t number, size_t *out, struct buf *error)
 {
@@ -169,9 +257,14 @@ int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t 
                    number);
         return ERR_INVALID;
     }
+    size_t error_len = error->len;
     for (size_t i = 0; number == 0 && i < newest; i++) {
         if (timelines[i].revision > 0 &&
             is_conflicting(timelines, count, &timelines[i], &timelines[newest], error)) {
+            if (survivor_find(timelines, count, out)) {
+                error->len = error_len;
+                return 0;
+            }
             buf_append_cstr(error, ", so there is no default. Choose a timeline");
             timelines_describe(timelines, count, error);
             return ERR_INVALID;
@@ -272,7 +365,8 @@ int backup_timeline_for_target(const struct backup_timeline_info *timelines, siz
         if (is_claimed_twice(child, parent, target)) {
             buf_printf(error,
                        "timelines %" PRIu32 " and %" PRIu32
-                       " both cover that time, because a clock was wrong. Choose a timeline",
+                       " both cover that time, because a clock was wrong or both clusters ran. "
+                       "Choose a timeline",
                        parent->timeline.number, child->timeline.number);
             timelines_describe(timelines, count, error);
             return ERR_INVALID;

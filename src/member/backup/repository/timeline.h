@@ -4,7 +4,8 @@
  *
  * Timelines are ordered by ancestry and by the order of their creation, never by the time of their
  * newest object. The newest timeline is the default only if every other one is related to it and
- * had ended when it began. Otherwise the operator must choose.
+ * had ended when it began. One exception uses that time: a restored cluster that has outlived the
+ * clusters that it replaced is the default. Otherwise the operator must choose.
  *
  * Thread: any. No I/O.
  * See docs/reference/backup-format.md; test/unit/backup/restore_plan_test.c.
@@ -37,6 +38,11 @@ bool backup_timeline_descends(const struct backup_timeline_info *timelines, size
  * `error` lists the timelines. */
 MUST_USE int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t count,
                                     uint32_t number, size_t *out, struct buf *error);
+/* Returns ERR_INVALID, and lists the timelines in `error`, if a cluster uploaded writes after a
+ * restore had replaced it. The default timelines[chosen] then has only one of two histories, so a
+ * person must choose what `latest` restores. */
+MUST_USE int backup_timeline_check_sole_history(const struct backup_timeline_info *timelines,
+                                                size_t count, size_t chosen, struct buf *error);
 /* Moves *chosen to an ancestor if `target` lies before the start of that timeline.
  * ERR_NOT_FOUND: the target is between a timeline and its parent.
  * ERR_INVALID: a clock was wrong, and a timeline and its parent both claim the time. */

@@ -319,7 +319,8 @@ static void on_catalog(struct backup_catalog *c)
     }
     s->includes_ancestors =
         backup_timeline_choose(c->timelines, c->count, 0, &chosen, &error) == 0 &&
-        &c->timelines[chosen] == s->current;
+        &c->timelines[chosen] == s->current &&
+        backup_timeline_check_sole_history(c->timelines, c->count, chosen, &error) == 0;
     buf_deinit(&error);
     timeline_begin(s);
 }
