@@ -46,8 +46,8 @@ int64_t quota_file_load(struct env_disk *disk, const char *data_dir, int64_t fla
         (void)disk->ops->unlink(disk, path);
         q.quota_bytes = flag_bytes;
     } else if (q.quota_bytes != flag_bytes) {
-        log_info("using the storage quota that an earlier release has stored instead of "
-                 "--quota-backend-bytes",
+        log_warn("using the storage quota that an earlier release has stored instead of "
+                 "--quota-backend-bytes; set that flag before a member is replaced",
                  LOG_I64("quota-size-bytes", q.quota_bytes),
                  LOG_I64("flag-quota-bytes", flag_bytes));
     }

@@ -12,9 +12,7 @@
 #define MOVE_ASIDE "move that directory and any --wal-dir aside"
 #define CHECK_KEYS "Check the URL and the keys with `cairnctl backup ls`"
 #define NEW_CLUSTER "To create a new cluster, set CAIRN_BACKUP_TO to an empty repository"
-#define RESTORE_WITHOUT_JOIN                                                                       \
-    "run `cairnctl backup get`, and `cairnctl snapshot restore` on each machine "                  \
-    "(docs/how-to/etcd-commands.md)"
+#define RESTORE_WITHOUT_JOIN "follow docs/how-to/etcd-commands.md#restore-the-continuous-backup"
 #define JOIN_ADVICE                                                                                \
     "This member is set to join a running cluster, so first check that it can reach the peer "     \
     "URLs in --initial-cluster. "
@@ -84,7 +82,7 @@ static const char *const messages[STARTUP_ROW_COUNT] = {
     [STARTUP_ROW_WAIT_REQUEST] =
         "If the cluster exists, start its members and check that their data directories are "
         "mounted. If its data is lost, run `cairnctl restore` with a snapshot or a backup URL. To "
-        "create it, start all listed machines and run `cairnctl bootstrap`",
+        "create it, {preparation}start all listed machines and run `cairnctl bootstrap`",
 };
 
 /* `at` points to an opening brace. */
@@ -105,6 +103,9 @@ static const char *value_of(const char *at, const struct startup_facts *f,
         {"{peer_url}", d->peer_url},
         {"{clusters}", d->clusters},
         {"{failure}", d->failure},
+        {"{preparation}", f->is_set_to_restore
+                              ? "stop this server, remove CAIRN_RESTORE and CAIRN_RESTORE_FROM, "
+                              : ""},
         {"{join_advice}", f->is_existing_cluster ? JOIN_ADVICE : ""},
         {"{objection}", f->is_set_to_restore ? "is set to restore a backup"
                                              : "does not see an empty backup repository"},
