@@ -196,6 +196,9 @@ static void on_canceled(struct run_watch *w, struct subscription *s,
     int64_t rev = resp->compact_revision;
     s->is_open = false;
     if (rev == 0) {
+        fail_check(w, s, "canceled in a way that etcd's client does not report", 0);
+    }
+    if (resp->cancel_reason.len > 0) { /* it has lost its permission, and resumes where it was */
         return;
     }
     if (rev > model_compact_rev(w->run->model)) {

@@ -3,6 +3,7 @@ fail. No acknowledged write may be lost, revisions never decrease, and members c
 """
 import collections
 import contextlib
+import socket
 import threading
 import time
 import traceback
@@ -14,6 +15,7 @@ import history
 import network
 from cairn_test import HANG_S, Skip, Test, until
 from cluster import Cluster
+from grpc_client import Client
 
 
 def faults(t, has_network):
@@ -222,3 +224,22 @@ def run_in_parallel(t, parts):
 def test_without_quorum_or_leader(t):
     run_in_parallel(t, {'follower-left': lambda subtest: two_down(subtest, keep_leader=False),
                  'leader-left': lambda subtest: two_down(subtest, keep_leader=True)})
+
+
+def test_a_member_turns_clients_away_until_its_first_leader(t):
+    c = Cluster(t).start()
+    m, other, _ = c.members
+    c.ctl('put', 'k', 'old')
+    for member in c.members:
+        member.stop()
+    m.start().wait_listening()
+    assert m.get('/livez')[0] == 200 and 'quorum' in m.ctl('doctor', ok=False)[0]
+    m.ctl('snapshot', 'save', 'survivor.db', '--dial-timeout=2s')
+    out, _, rc = m.ctl('get', 'k', '--consistency=s', '--command-timeout=1s', ok=False)
+    assert rc != 0 and 'old' not in out
+    with socket.create_connection(('127.0.0.1', m.client_port), HANG_S) as library:  # waits for SETTINGS, as gRPC does
+        library.sendall(b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0')
+        assert library.recv(9) == b''
+    other.start()
+    m.ctl('put', 'k', 'new')
+    Client(m.client_port).put(b'k', b'newer')

@@ -9,17 +9,17 @@ import h2raw
 from api import AUTH, ELECTION, KV, LEASE, LOCK, MAINTENANCE, WATCH, create_watch, pb
 from cairn_test import until
 from cluster import Cluster
-from grpc_client import Client, login, user
+from grpc_client import Client, Status, login, user
 from nemesis import resume, stop
 
 READ, READWRITE = 0, 2
+UNAVAILABLE = 14
 WAITING = [LOCK + 'Lock', ELECTION + 'Campaign']
 REVOCATIONS = {
     'delete user': lambda root: root.call(AUTH + 'UserDelete', name='alice'),
     'delete role': lambda root: root.call(AUTH + 'RoleDelete', role='alice'),
     'revoke role': lambda root: root.call(AUTH + 'UserRevokeRole', name='alice', role='alice'),
     'revoke permission': lambda root: root.call(AUTH + 'RoleRevokePermission', role='alice', key=b'a', range_end=b'b'),
-    'change password': lambda root: root.call(AUTH + 'UserChangePassword', name='alice', password='new'),
 }
 
 
@@ -44,14 +44,20 @@ def start(t, tokens='simple', ttl_s=600, is_enabled=True):
     return s, Root(s) if is_enabled else admin
 
 
-def watch(client, *keys):
+def watch(client, *keys, **options):
     """Returns a Call with one created watch per key, with the IDs 0, 1, ..."""
     requests = queue.SimpleQueue()
     call = client.start(WATCH, iter(requests.get, None))
     for key in keys:
-        requests.put(create_watch(key))
+        requests.put(create_watch(key, **options))
     assert all((r := call.next()).created and not r.canceled for _ in keys), r
     return call
+
+
+def assert_stream_ends(call):
+    with pytest.raises(Status) as ended:
+        call.next()
+    assert ended.value.code == UNAVAILABLE
 
 
 def queue_length(root):
@@ -74,28 +80,26 @@ def test_a_revocation_ends_waiting_calls(t, tokens, revocation):
     alice = user(s.client_port, 'alice')
     watched, observed = watch(alice, b'a1'), alice.start(ELECTION + 'Observe', name=b'a')
     observed.next()
-    root.call(AUTH + 'RoleAdd', name='unrelated')
+    root.call(AUTH + 'UserChangePassword', name='alice', password='new')
     root.put(b'a1', b'before')
     assert watched.next().events[0].kv.value == b'before' and campaign.is_waiting(0) and observed.is_waiting(0)
     REVOCATIONS[revocation](root)
-    response = watched.next()
-    assert response.canceled and response.cancel_reason and not response.events, response
+    assert_stream_ends(watched)
     assert campaign.outcome()[0] != 0 and observed.outcome()[0] != 0
     until('the key is deleted', lambda: queue_length(root) == 1)
-    root.put(b'a1', b'after')
-    assert watched.is_waiting()
+    s.wait_for_log('canceled a watch')
 
 
-def test_other_watches_of_the_stream_lose_no_event(t):
+def test_watches_like_those_of_etcds_proxy_end_as_compacted(t):
     s, root = start(t)
     count = 5000  # more than one loop iteration checks
-    call = watch(user(s.client_port, 'alice'), b'c1', *[b'a1'] * count)
+    call = watch(user(s.client_port, 'alice'), b'c1', *[b'a1'] * count, prev_kv=True, progress_notify=True)
     admin = user(s.client_port, 'root')
     admin.call(AUTH + 'RoleRevokePermission', role='alice', key=b'a', range_end=b'b')
     admin.put(b'a1', b'secret')
     admin.put(b'c1', b'public')
     responses = [call.next() for _ in range(count + 1)]
-    assert sorted(r.watch_id for r in responses if r.canceled) == list(range(1, count + 1))
+    assert sorted(r.watch_id for r in responses if r.canceled and r.compact_revision) == list(range(1, count + 1))
     assert [e.kv.value for r in responses for e in r.events] == [b'public']
 
 
@@ -103,7 +107,7 @@ def test_enabling_authentication_ends_anonymous_watches(t):
     s, admin = start(t, is_enabled=False)
     call = watch(admin, b'a1')
     admin.enable_auth()
-    assert 'user name is empty' in call.next().cancel_reason
+    assert_stream_ends(call)
 
 
 def test_a_lagging_member_checks_after_a_snapshot(t):
@@ -119,8 +123,7 @@ def test_a_lagging_member_checks_after_a_snapshot(t):
     REVOCATIONS['revoke role'](root)
     root.put(b'a1', b'secret')
     resume(follower)
-    response = call.next()
-    assert response.canceled and not response.events, response
+    assert_stream_ends(call)
 
 
 @pytest.mark.nightly

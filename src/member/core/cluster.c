@@ -4,8 +4,8 @@
  *
  * A restarted member must not show clients older data than they have already seen. At each start it
  * therefore proposes its name and client URLs (peer-protocol 6.3). Once that entry is applied, so
- * is everything that was committed before the start. A member that finds no leader serves what its
- * own log marks as committed, so that data can be read from the last survivor. In both cases the
+ * is everything that was committed before the start. A member that finds no leader becomes ready
+ * without that, only for diagnosis and for a snapshot of the last survivor. In both cases the
  * cluster version must be known (version.c).
  *
  * Invariants:
@@ -325,6 +325,11 @@ void core_cluster_replaced(struct core *c)
     c->cluster.is_newly_restored = false;
     c->cluster.members_changed = true;
     log_capabilities(c);
+}
+
+bool core_is_published(const struct core *c)
+{
+    return c->cluster.is_published;
 }
 
 uint64_t core_removed_ms(const struct core *c)

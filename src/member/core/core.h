@@ -307,6 +307,8 @@ uint64_t core_time_to_quota_ms(const struct core *c);
 size_t core_raft_progress(const struct core *c, struct raft_member_status *out, size_t max);
 /* Returns this member's ID. */
 uint64_t core_member_id(const struct core *c);
+/* Returns true once this run has reached a leader, and has applied all that was committed before. */
+bool core_is_published(const struct core *c);
 /* Returns true if this member is the leader and is not fenced. */
 bool core_is_leader(const struct core *c);
 /* Returns how long the disk has been stalled, or 0 if it works. A stall is reported after two

@@ -44,7 +44,7 @@ enum {
     CORE_ACTIVE_TICKS = 3,
     CORE_REVOCATION_SCAN_MAX = 16384, /* entries that one renewal examines */
     CORE_CHECKPOINT_ENTRIES = 10,     /* per scan, with LEASE_CHECKPOINT_BATCH leases each */
-    /* election timeouts without a leader before serving local data */
+    /* election timeouts without a leader before it serves its status and snapshots */
     CORE_LEADERLESS_ELECTIONS = 3,
 };
 

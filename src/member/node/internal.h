@@ -73,6 +73,7 @@ struct node {
     struct httpapi *httpapi;
     struct net_listener *listeners[NODE_LISTENERS_MAX]; /* paused until the member serves */
     size_t listener_count;
+    struct env_timer withdrawal_timer; /* runs while clients are turned away for a passing reason */
 
     /* Peers have their own net_server, which runs before clients are served and while they
      * drain. */

@@ -9,12 +9,14 @@
 #include "node/node.h"
 
 #include "node/internal.h"
+#include "apply/apply.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/thread_role.h"
 
 /* for streams that are open at shutdown: T of client-api 2.0.4 */
 enum { CLIENT_GRACE_MS = 7000 };
+enum { WITHDRAWAL_POLL_MS = 100 };
 
 static void advance(struct node *n, enum node_stage stage)
 {
@@ -26,12 +28,46 @@ static void advance(struct node *n, enum node_stage stage)
     n->stage = stage;
 }
 
+/* ---- turning clients away ---- */
+
+/* etcd's Go client does not retry a rejected write or watch elsewhere. Clients of a sole member have
+ * no other endpoint, so they get the error, which explains the problem. Under etcd's CORRUPT alarm,
+ * no other member would serve them either. */
+static bool must_withdraw(const struct node *n)
+{
+    struct core *core = driver_core(n->parts.driver);
+    if (core_members(core)->count == 1) {
+        return node_is_replaced(n);
+    }
+    return n->is_isolated || !core_is_published(core) || node_is_joining(n) ||
+           (core_is_diverged(core) && !apply_has_alarm(core_apply(core), SCHEMA_ALARM_CORRUPT));
+}
+
+static void withdrawal_update(struct node *n)
+{
+    struct env_exec *exec = n->config.env->exec;
+    if (n->stage >= NODE_DRAINING) {
+        return;
+    }
+    bool is_withdrawn = must_withdraw(n);
+    net_server_set_withdrawn(n->parts.net, is_withdrawn);
+    if (!n->is_isolated && (is_withdrawn || core_is_diverged(driver_core(n->parts.driver)))) {
+        exec->ops->timer_start(exec, &n->withdrawal_timer, WITHDRAWAL_POLL_MS);
+    }
+}
+
+static void on_withdrawal_timer(struct env_timer *timer)
+{
+    withdrawal_update(container_of(timer, struct node, withdrawal_timer));
+}
+
 /* ---- startup ---- */
 
 static void serve(struct node *n)
 {
     advance(n, NODE_SERVING);
     httpapi_start(n->httpapi);
+    withdrawal_update(n);
     node_listeners_pause(n, false);
     hash_check_runner_start(n->checker);
     service_start(n->parts.service);
@@ -94,6 +130,7 @@ static void on_diverged(void *arg)
         "the next step");
     driver_diverged(n->parts.driver);
     page_repair_update_marker(&n->page_repair);
+    withdrawal_update(n);
     service_on_diverged(n->parts.service);
 }
 
@@ -190,11 +227,7 @@ void node_isolate(struct node *n, int err)
         n->is_isolated = true;
         backup_agent_prepare_stop(n->parts.backup);
         hash_check_runner_stop(n->checker);
-        /* etcd's Go client does not retry a rejected write elsewhere. Clients of a sole member
-         * have no other endpoint, so they get the error, which explains the problem. */
-        if (core_members(driver_core(n->parts.driver))->count != 1 || node_is_replaced(n)) {
-            net_server_withdraw(n->parts.net);
-        }
+        withdrawal_update(n);
         service_fence(n->parts.service, err);
         /* The others may be recreated empty, and their majority must not block `snapshot save`. */
         divergence_check_stop(&n->divergence, NULL);
@@ -255,6 +288,7 @@ void node_stop(struct node *n)
         return;
     }
     advance(n, NODE_DRAINING);
+    n->config.env->exec->ops->timer_stop(n->config.env->exec, &n->withdrawal_timer);
     node_marker_watch_stop(n);
     node_replacement_watch_stop(n);
     if (n->autopilot != NULL) {
@@ -478,6 +512,7 @@ int node_open(const struct node_config *config, struct node **out, struct buf *e
 {
     struct node *n = mem_zalloc(sizeof(*n));
     n->config = *config;
+    n->withdrawal_timer.fire = on_withdrawal_timer;
     int err = open_tokens(n, error);
     if (err != 0) {
         mem_free(n);

@@ -62,6 +62,13 @@ static bool is_allowed_when_fenced(const struct grpc_method *m)
            strcmp(m->service, "grpc.health.v1.Health") == 0;
 }
 
+/* etcd serves nothing until its first leader. The data may be old, or even undone by a restore. */
+static bool is_allowed_when_starting(const struct grpc_method *m)
+{
+    return is_allowed_when_fenced(m) || is_method(m, "etcdserverpb.Maintenance", "HashKV") ||
+           strcmp(m->service, TOP_SERVICE) == 0;
+}
+
 static int check_metadata(const struct service *s, struct grpc_call *call)
 {
     struct slice version = grpc_call_metadata(call, "client-api-version");
@@ -89,6 +96,8 @@ bool service_admit(void *arg, struct grpc_call *call, struct slice msg)
     }
     if (s->fence_err != 0 && !is_allowed_when_fenced(grpc_call_method(call))) {
         err = s->fence_err;
+    } else if (!core_is_published(s->core) && !is_allowed_when_starting(grpc_call_method(call))) {
+        err = ERR_RPC_STARTING;
     } else if (semver_is_none(core_cluster_version(s->core))) {
         err = ERR_RPC_NOT_CAPABLE;
     } else if (core_is_learner(s->core) && !is_allowed_on_learner(grpc_call_method(call), msg)) {

@@ -6,7 +6,6 @@
  * their read index. Requests that this member answers itself are checked here, against applied
  * state.
  */
-#include "base/hash.h"
 #include "base/utf8.h"
 #include "http/client_quota.h"
 #include "service/internal.h"
@@ -40,14 +39,6 @@ void service_caller_of(struct grpc_call *call, struct auth_credentials *out)
     }
 }
 
-/* Returns 0 if the user does not exist. Each new password has a new salt. */
-static uint64_t password_id(struct service *s, struct slice user)
-{
-    struct slice hash = SLICE_NULL;
-    int err = core_auth_password_hash(s->core, user, &hash);
-    return err == 0 || err == ERR_RPC_NO_PASSWORD_USER ? fnv1a64(hash.data, hash.len) | 1 : 0;
-}
-
 bool service_pin(struct grpc_call *call, struct pinned_user *pin)
 {
     struct service *s = grpc_call_service(call);
@@ -55,17 +46,11 @@ bool service_pin(struct grpc_call *call, struct pinned_user *pin)
     if (!core_auth_is_enabled(s->core) || service_token(call).data == NULL) {
         return false;
     }
-    if (pin->password != 0 && pin->password == password_id(s, buf_slice(&pin->name))) {
-        return true;
-    }
-    pin->password = 0;
-    if (service_identify(call, &identity) == 0 &&
+    if (pin->name.len == 0 && service_identify(call, &identity) == 0 &&
         identity.revision >= core_auth_revision(s->core)) {
-        buf_clear(&pin->name);
         buf_append_slice(&pin->name, identity.user);
-        pin->password = password_id(s, identity.user);
     }
-    return pin->password != 0;
+    return pin->name.len > 0;
 }
 
 /* A pinned user is presented like the name in a certificate, which is taken as verified. */

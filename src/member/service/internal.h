@@ -33,11 +33,10 @@ enum {
     SERVICE_ARENA_BYTES = 4096,         /* fits a Txn of a few operations; idle calls keep it */
 };
 
-/* The user whose token a long-lived call presented. It stands in for the token, which may expire,
- * until that user is deleted or gets another password. Zero it, and free `name` at the end. */
+/* The user whose token a long-lived call presented. It stands in for the token, which may expire or
+ * be invalidated by a new password. Zero it, and free `name` at the end. */
 struct pinned_user {
-    struct buf name;
-    uint64_t password; /* identifies the stored hash; 0: no user is pinned */
+    struct buf name; /* empty: no user is pinned */
 };
 
 /* Registration of a waiting call with recheck.c. Unlink `node` when the call ends. */

@@ -163,7 +163,7 @@ static void on_predecessor_result(struct session *session, const struct session_
 static void on_op_failed(struct session *session, int err)
 {
     bool is_transient = err == ERR_RPC_LEADER_CHANGED ||
-                        (err == ERR_RPC_AUTH_OLD_REVISION && session->pin.password != 0);
+                        (err == ERR_RPC_AUTH_OLD_REVISION && session->pin.name.len > 0);
     if (session->call == NULL) {
         session_end(session);
     } else if (session->step == STEP_FIND_PREDECESSOR && is_transient) {

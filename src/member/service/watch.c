@@ -231,12 +231,16 @@ static bool on_deliver(struct watcher *w, const struct watch_delivery *d)
     return true;
 }
 
-static void cancellation_log(struct watches *watches, int64_t rev, int cause)
+static void cancellation_log(struct watch_call *wc, int64_t rev, int cause)
 {
+    struct watches *watches = wc->watches;
     uint64_t now_ms = env_mono_ms(driver_env(watches->service->driver));
     if (now_ms >= watches->next_log_ms) {
         watches->next_log_ms = now_ms + LIMIT_REJECTION_LOG_MS;
-        log_warn("canceled a watch", LOG_I64("revision", rev), LOG_STR("error", err_text(cause)));
+        log_warn("canceled a watch", LOG_I64("revision", rev), LOG_STR("error", err_text(cause)),
+                 LOG_STR("remote-addr", grpc_call_peer(wc->call)),
+                 LOG_SLICE("user", wc->pin.name.len > 0 ? buf_slice(&wc->pin.name)
+                                                        : service_user(wc->call)));
     }
 }
 
@@ -254,7 +258,7 @@ static void on_canceled(struct watcher *w, int64_t resume_rev, int cause)
     r.compact_revision = resume_rev;
     if (cause != ERR_RPC_COMPACTED) {
         r.cancel_reason = slice_cstr(err_text(cause));
-        cancellation_log(wc->watches, resume_rev - 1, cause);
+        cancellation_log(wc, resume_rev - 1, cause);
     }
     response_send(wc, &r);
 }
@@ -576,20 +580,40 @@ static void watch_end(struct watch_call *wc, struct client_watch *cw)
     mem_free(cw);
 }
 
-/* `reason` may be NULL. */
-static void cancel(struct watch_call *wc, int64_t id, const char *reason)
+/* Only for the client's own request. etcd's Go client takes such a response for that, and reports no
+ * error. */
+static void cancel(struct watch_call *wc, int64_t id)
 {
     struct client_watch *cw = map_get(&wc->by_id, (uint64_t)id);
     if (cw != NULL) {
         watch_end(wc, cw);
         struct wire_watch_resp r = response_make(wc, id, current_rev(wc));
         r.canceled = true;
-        r.cancel_reason = reason != NULL ? slice_cstr(reason) : SLICE_NULL;
         response_send(wc, &r);
     }
 }
 
-/* Cancels the watches that the stream's user may no longer read. Meanwhile, on_deliver holds back
+static void call_fail(struct watch_call *wc, int err);
+
+/* Ends a watch that has lost its permission. Returns true if that has ended the stream.
+ *
+ * After UNAVAILABLE, a client creates its watches again and learns the reason from the refusal.
+ * etcd's grpc-proxy would drop that refusal, and leave the watches of all its users frozen. It passes
+ * on only a compaction, and always sets both of these options. */
+static bool watch_revoke(struct watch_call *wc, struct client_watch *cw, int denial)
+{
+    if (cw->wants_progress && cw->w.wants_prev) {
+        int64_t next_rev = is_synced(wc, cw) ? watchable_rev(wc->watches->hub) + 1 : cw->w.next_rev;
+        on_canceled(&cw->w, next_rev, denial);
+        watch_end(wc, cw);
+        return false;
+    }
+    cancellation_log(wc, current_rev(wc), denial);
+    call_fail(wc, ERR_RPC_WATCH_REAUTHORIZE);
+    return true;
+}
+
+/* Ends the watches that the stream's user may no longer read. Meanwhile, on_deliver holds back
  * the events of all its watches. */
 static void on_recheck(struct recheck *r, size_t *budget)
 {
@@ -610,8 +634,8 @@ static void on_recheck(struct recheck *r, size_t *budget)
         list_remove(&cw->w.in_stream);
         list_push_back(all, &cw->w.in_stream);
         int denial = err != 0 ? err : service_check_watcher(s, &identity, &cw->w);
-        if (denial != 0) {
-            cancel(wc, cw->id, denial_text(denial));
+        if (denial != 0 && watch_revoke(wc, cw, denial)) {
+            return;
         }
     }
     if (wc->unchecked == 0 || list_is_empty(all)) {
@@ -691,7 +715,7 @@ static void watch_on_message(struct grpc_call *call, struct slice msg)
     }
     switch (req.kind) {
     case WIRE_WATCH_CREATE: create(wc, &req); break;
-    case WIRE_WATCH_CANCEL: cancel(wc, req.watch_id, NULL); break;
+    case WIRE_WATCH_CANCEL: cancel(wc, req.watch_id); break;
     case WIRE_WATCH_PROGRESS:
         creates_charge(wc, 1 + wc->stream.count / SCANS_PER_CREATE); /* it scans every watch */
         progress_respond(wc);

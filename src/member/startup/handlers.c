@@ -209,7 +209,7 @@ int startup_listen(struct startup *st)
     /* etcd's Go client does not retry a rejected write elsewhere. A sole machine's clients have no
      * other endpoint, so they get the error, which explains the wait. */
     if (strchr(st->member->initial_cluster, ',') != NULL) {
-        net_server_withdraw(st->net);
+        net_server_set_withdrawn(st->net, true);
     }
     return node_listen_early(st->options.config, st->net, &st->peer_handler, st->health_handlers,
                              STARTUP_HEALTH_HANDLERS, st->error);

@@ -147,7 +147,7 @@ size_t h2_session_stream_count(const struct h2_session *s);
 /* Returns the bytes of frames other than DATA that wait for h2_session_send. */
 size_t h2_session_control_bytes(const struct h2_session *s);
 /* Returns whether the client has announced, with a private setting, that it wants to connect to a
- * withdrawn server (net_server_withdraw). Other servers ignore the setting (RFC 9113, 6.5.2). */
+ * withdrawn server (net_server_set_withdrawn). Other servers ignore the setting (RFC 9113, 6.5.2). */
 bool h2_session_peer_accepts_withdrawn(const struct h2_session *s);
 /* Queues a PING with the given payload. */
 void h2_session_ping(struct h2_session *s, const uint8_t opaque[8]);

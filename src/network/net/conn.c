@@ -518,10 +518,11 @@ static void set_pause(struct net_conn *c)
 }
 
 /* Ends the silence toward a client that does not wait for our SETTINGS, or that has asked for them
- * (net_server_withdraw). */
+ * (net_server_set_withdrawn). */
 static void maybe_release(struct net_conn *c)
 {
-    if (c->is_held && (grpc_conn_last_call_ms(c->h2) != 0 || grpc_conn_accepts_withdrawn(c->h2))) {
+    if (c->is_held && (!c->server->is_withdrawn || grpc_conn_last_call_ms(c->h2) != 0 ||
+                       grpc_conn_accepts_withdrawn(c->h2))) {
         c->is_held = false;
         c->header_deadline_ms = 0;
         net_conn_rearm(c);

@@ -120,13 +120,20 @@ void net_listener_set_paused(struct net_listener *l, bool is_paused)
     }
 }
 
-void net_server_withdraw(struct net_server *s)
+void net_server_set_withdrawn(struct net_server *s, bool is_withdrawn)
 {
-    ensure(!s->is_withdrawn);
-    s->is_withdrawn = true;
+    if (s->is_withdrawn == is_withdrawn) {
+        return;
+    }
+    s->is_withdrawn = is_withdrawn;
     LIST_FOREACH (&s->conns, n) {
         struct net_conn *c = LIST_ENTRY(n, struct net_conn, node);
-        if (c->h2 != NULL && !c->transport.is_closing && !grpc_conn_accepts_withdrawn(c->h2)) {
+        if (c->h2 == NULL || c->transport.is_closing) {
+            continue;
+        }
+        if (!is_withdrawn) {
+            net_conn_mark_dirty(c); /* the flush releases it */
+        } else if (!grpc_conn_accepts_withdrawn(c->h2)) {
             /* Without a grace period, so that the client retries the calls that are in transit. */
             grpc_conn_drain(c->h2);
             grpc_conn_drain_end(c->h2);

@@ -83,15 +83,14 @@ const char *net_listener_name(const struct net_listener *l);
 void net_listener_close(struct net_listener *l);
 /* Pauses or resumes accepting. New connections wait while it is paused. */
 void net_listener_set_paused(struct net_listener *l, bool is_paused);
-/* Withdraws the server from client-side load balancing, although its ports stay open. Call at most
- * once; it is final.
+/* Withdraws the server from client-side load balancing, although its ports stay open, or ends that.
  *
  * gRPC libraries use a connection only after the server's SETTINGS frame. Existing HTTP/2
  * connections therefore get GOAWAY, and their open streams continue. A new one gets no SETTINGS
  * until its first request, and is closed after LIMIT_WITHDRAWN_HOLD_MS without one. HTTP clients,
  * such as probes and browsers, do not wait for SETTINGS and are still served. So is Cairn's gRPC
  * client, which identifies itself (grpc_conn_accepts_withdrawn). */
-void net_server_withdraw(struct net_server *s);
+void net_server_set_withdrawn(struct net_server *s, bool is_withdrawn);
 /* Starts a graceful shutdown: closes the listeners and notifies each client of its last accepted
  * request. on_drained runs once, when all are notified or after LIMIT_DRAIN_MS. In-flight requests
  * continue. net_server_stop must follow, but not before on_drained has run. */

@@ -388,7 +388,7 @@ static bool needs_other_member(const struct grpc_status *status)
     int err = error_of(status);
     return err == ERR_RPC_NOT_SUPPORTED_FOR_LEARNER || err == ERR_RPC_DATA_FILES_LOST ||
            err == ERR_RPC_DIVERGED || err == ERR_RPC_REPLACED || err == ERR_RPC_JOINING ||
-           err == ERR_RPC_RESTORING;
+           err == ERR_RPC_RESTORING || err == ERR_RPC_STARTING;
 }
 
 /* The request was rejected without any effect, so even a write may be retried. */
@@ -403,7 +403,14 @@ static bool is_retryable_rejection(const struct client_call *call, const struct 
 
 static bool may_retry(const struct client_call *call, const struct grpc_status *status)
 {
-    if (call->has_message || call->is_committed || call->attempts >= CLIENT_ATTEMPTS_MAX) {
+    if (call->has_message || call->is_committed) {
+        return false;
+    }
+    /* etcd would not have accepted the connection yet, so only the deadline ends the wait. */
+    if (error_of(status) == ERR_RPC_STARTING && !call->opts.no_wait) {
+        return true;
+    }
+    if (call->attempts >= CLIENT_ATTEMPTS_MAX) {
         return false;
     }
     return is_retryable_rejection(call, status) ||
