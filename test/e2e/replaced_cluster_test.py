@@ -1,5 +1,6 @@
 # SPDX-License-Identifier: Apache-2.0
 """Tests that machines which a restore has excluded stay stopped when they return, and both ways out."""
+import json
 import re
 import signal
 
@@ -7,6 +8,7 @@ import pytest
 
 from cairn_test import until
 from conditions import expect_condition
+from join import JoinCluster
 from shell_restore import Command, bootstrapped, lose_all, restore_lost, value, with_backup
 
 STOPPED = "a restore has replaced this member's cluster"
@@ -46,6 +48,8 @@ def test_returning_machines_stop_and_rejoin(t):
     assert 'm2 has stopped at revision' in str(expect_condition(m2, 'cluster_replaced'))
     assert 'a restore has replaced' in m2.ctl('get', 'k', '--consistency=s', ok=False)[1]
     assert c.ctl('endpoint', 'health', ok=False)[2] != 0
+    found = [f['identifier'] for f in json.loads(c.ctl('doctor', '-w', 'json', ok=False)[0])['findings']]
+    assert found.count('cluster_replaced') == 2 and 'cluster_id_mismatch' not in found, found
     m2.ctl('snapshot', 'save', 'stopped.db')
     assert b'later' in (t.dir / 'stopped.db').read_bytes()
 
@@ -102,3 +106,45 @@ def test_latest_asks_after_both_clusters_have_taken_writes(t):
 
 def test_an_unknown_cluster_id_is_a_warning(t):
     assert 'nothing will stop it' in restore_lost(lose_all(bootstrapped(t, 1)), '--dry-run', 'snapshot.db')
+
+
+def assert_unaffected(c, members, restored):
+    """Each member asks the machine of the restored cluster at its start."""
+    until('the restored machine responds', restored.readiness)
+    for m in members:
+        m.kill()
+        m.has_join = True
+        m.start()
+    c.wait(members).ctl('put', 'k', 'current', members=members)
+    assert not any(STOPPED in m.log() for m in members)
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize('has_snapshot', [True, False])
+def test_a_cluster_with_an_old_token_continues(t, has_snapshot):
+    c = JoinCluster(t).found()
+    c.ctl('put', 'k', 'old')
+    c.ctl('snapshot', 'save', 'snapshot.db')
+    m1, *others = restore_on_m1(c)
+    m1.kill()
+    for m in others:
+        m.wipe().has_join = False
+        if has_snapshot:
+            c.ctl('snapshot', 'restore', 'snapshot.db', f'--data-dir={m.data_dir}', f'--name={m.name}', f'--initial-cluster={c.initial_cluster()}',
+                  f'--initial-cluster-token={c.token}', f'--initial-advertise-peer-urls={m.peer_url}')
+    c.wait([m.start() for m in others])
+    assert f'{others[0].json("get", "k")["header"]["cluster_id"]:x}' in (m1.data_dir / 'member/replacement').read_text()
+    assert_unaffected(c, others, m1.start())
+
+
+@pytest.mark.nightly
+def test_a_removed_machine_cannot_stop_its_former_cluster(t):
+    c = bootstrapped(t)
+    retired, *others = c.members
+    retired.kill()
+    c.wait(others).ctl('member', 'remove', 'm1', members=others)
+    for m in others:
+        m.stop()
+    until('m1 responds', retired.start().readiness)
+    Command(retired, 'restore', '--from-disk', '--without=m2,m3', stdin='yes\nyes\n').wait()
+    assert_unaffected(c, others, retired)

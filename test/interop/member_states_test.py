@@ -96,16 +96,12 @@ class Observer:
         seen.update({name: read.result() for name, read in reads.items()})
         self.seen.update({f'{state}: {name}': value for name, value in seen.items()})
 
-    def await_peers(self, count):
-        until(f'{count} active peers', lambda: len(re.findall(r'^etcd_network_active_peers.* 1$', request(self.m, '/metrics')[1], re.M)) == count)
-
     def restart(self):
         self.m.log_path.write_text('')
         self.m.start()
 
     def cut_off_and_starting(self):
         self.network.cut(self.m, 'p')
-        self.await_peers(0)
         until('no leader', lambda: self.m.metric('etcd_server_has_leader') == 0)
         self.observe('cut off', is_avoided=False)
         self.m.kill()
@@ -139,7 +135,6 @@ class Observer:
         self.m.initial = ('existing', self.c.initial_cluster())
         self.restart()
         self.m.wait_for_log('ready to serve')
-        self.await_peers(2)
         self.observe('learner')
         change('promote', self.m.name)
         self.c.wait()
@@ -156,7 +151,6 @@ class Observer:
             request(leader, '/v3/maintenance/hash', {}, self.token)  # commits the database
 
     def run(self):
-        self.await_peers(2)
         self.observe('healthy')
         self.cut_off_and_starting()
         self.stopping_and_catching_up()

@@ -54,8 +54,7 @@ static void record_save(struct node *n)
     struct buf cause = BUF_INIT;
     int err = replacement_save(n->config.env->disk, n->config.driver.data_dir, &w->record, &cause);
     if (err != 0 && !w->is_unsaved) {
-        log_warn("cannot save the replacement record; retrying",
-                 LOG_STR("error", buf_cstr(&cause)));
+        log_warn("cannot save the replacement record", LOG_STR("error", buf_cstr(&cause)));
     }
     w->is_unsaved = err != 0;
     buf_deinit(&cause);
@@ -120,6 +119,7 @@ static void answer_take(struct node *n, const struct initial_member *entry, stru
         .revision = (uint64_t)core_rev(core),
         .own = &n->replacement.record,
         .offered = &offered,
+        .is_coordinator_removed = membership_is_removed(core_members(core), offered.coordinator_id),
         .is_responder_a_member = member_at(n, entry) != NULL,
         .is_listed_by_responder = initial_cluster_is_subset(buf_cstr(&machine), buf_cstr(&list))};
     enum replacement_row row = replacement_decide(&facts);
@@ -192,9 +192,16 @@ static void on_poll_timer(struct env_timer *timer)
 
 /* ---- lifecycle ---- */
 
-/* A member publishes its client URLs before it serves, and `snapshot restore` removes them. */
-static bool is_fresh_from_snapshot(const struct core *core)
+/* Returns true at the first start of a cluster whose ID comes from --initial-cluster-token, and may
+ * therefore have existed before. A member publishes its client URLs before it serves, and `snapshot
+ * restore` removes them. */
+static bool is_new_from_token(const struct node *n)
 {
+    const struct driver_config *config = &n->config.driver;
+    const struct core *core = core_of(n);
+    if (!config->must_exist) {
+        return !config->is_existing_cluster;
+    }
     const struct membership *all = core_members(core);
     for (size_t i = 0; i < all->count; i++) {
         if (all->members[i].client_urls.count > 0) {
@@ -233,16 +240,21 @@ void node_replacement_watch_start(struct node *n)
     replacement_load(env->disk, n->config.driver.data_dir, &w->record);
     if (node_is_replaced(n)) {
         member_stop(n);
+    } else if (w->record.cluster_id != core_cluster_id(core_of(n))) {
+        w->record = (struct replacement_record){0}; /* left by an earlier member */
     }
-    if (!n->config.has_join_list || n->config.driver.is_standby) {
+    if (n->config.driver.is_standby) {
         return;
     }
-    if (w->record.cluster_id == 0 && is_fresh_from_snapshot(core_of(n))) {
+    /* Also without --join, which may be added later. */
+    if (w->record.cluster_id == 0 && is_new_from_token(n)) {
         w->record.cluster_id = core_cluster_id(core_of(n));
         w->record.time_ms = (uint64_t)env->clock->ops->wall_ns(env->clock) / 1000000;
         record_save(n);
     }
-    machines_start(n);
+    if (n->config.has_join_list) {
+        machines_start(n);
+    }
 }
 
 void node_replacement_watch_stop(struct node *n)

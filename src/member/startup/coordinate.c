@@ -582,8 +582,10 @@ static int perform(struct manual_restore *m, enum coordinator_step step)
         m->facts.is_confirmed = true;
         return m->options->is_dry_run ? 0 : ask(m, RESTORE_ASK_START);
     case COORDINATOR_ASK_QUORUM:
-        manual_print(m, "The excluded machines are a quorum of the old cluster. If they run and "
-                        "cannot reach the restored cluster, both will serve.");
+        manual_print(
+            m,
+            "The excluded machines are a quorum of the old cluster. Their members will stop when "
+            "they reach the restored cluster. If they run until then, there will be two clusters.");
         m->is_quorum_confirmed = true;
         return ask(m, RESTORE_ASK_QUORUM);
     case COORDINATOR_MARK: return mark(m);
@@ -621,7 +623,7 @@ static int attempt_begin(struct manual_restore *m)
         err = ERR_INVALID;
     }
     m->marker.cluster_id = cluster.cluster_id;
-    m->stored_cluster_id = startup_stored_ids(&st->staging).cluster_id;
+    m->stored_ids = startup_stored_ids(&st->staging);
     restore_new_cluster_deinit(&cluster);
     return err;
 }

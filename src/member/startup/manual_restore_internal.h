@@ -46,7 +46,7 @@ struct manual_restore {
     uint64_t disk_cluster_id;               /* with --from-disk */
     struct restore_point confirmed;         /* as it is on the disk */
     uint32_t answered_timeline;             /* 0: the administrator was not asked for one */
-    uint64_t stored_cluster_id;             /* in this machine's WAL; 0: unknown */
+    struct wal_metadata stored_ids;         /* in this machine's WAL; 0: unknown */
     struct replacement_record record;       /* of the new cluster, from all polls so far */
     uint64_t recorded_revision; /* the highest first revision in the machines' records */
 };

@@ -25,7 +25,7 @@ void manual_record_update(struct manual_restore *m)
     for (size_t i = 0; i < st->machines.count; i++) {
         replacement_add_machine(&r, slice_cstr(st->machines.items[i]));
     }
-    replacement_add_cluster(&r, m->stored_cluster_id);
+    replacement_add_cluster(&r, m->stored_ids.cluster_id);
     replacement_add_cluster(&r, m->disk_cluster_id);
     replacement_add_cluster(&r, manual_backup_end(m).timeline.cluster_id);
     for (size_t i = 0; i < st->peer_count; i++) {
@@ -52,6 +52,7 @@ int manual_record_stage(struct manual_restore *m)
     struct startup *st = m->st;
     struct env_clock *clock = st->env->clock;
     char *dir = restore_staging_data_dir(&st->staging);
+    m->record.coordinator_id = m->stored_ids.node_id;
     m->record.first_revision = m->marker.start_revision;
     m->record.time_ms = u64_max(m->record.time_ms, (uint64_t)clock->ops->wall_ns(clock) / 1000000);
     int err = replacement_save(st->staging.disk, dir, &m->record, st->error);

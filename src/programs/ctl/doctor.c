@@ -74,7 +74,7 @@ static const struct {
     {"quorum_lost", "member_unreachable join_waiting no_leader packet_loss upload-failing "
                     "backup_problem " OF_AN_ABSENCE " " OF_A_DELAY},
     {"data_files_lost", "no_leader member_lagging " OF_AN_ABSENCE},
-    {"cluster_replaced", "no_leader member_lagging two_clusters " OF_AN_ABSENCE},
+    {"cluster_replaced", "no_leader member_lagging two_clusters even_voter_count " OF_AN_ABSENCE},
     {"disk_full", OF_A_DELAY},
     {"disk_stalled", "disk_slow no_leader " OF_A_DELAY},
     {"alarm_nospace", "quota_nearly_full quota_usage_high"},

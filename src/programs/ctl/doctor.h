@@ -53,6 +53,7 @@ enum doctor_absence {
     DOCTOR_UNUSABLE,      /* it has --join, and its member cannot run on its data */
     DOCTOR_JOINING,       /* it has --join and no data, and waits */
     DOCTOR_OTHER_CLUSTER, /* it responded with another cluster ID */
+    DOCTOR_REPLACED,      /* the same, and a restore has replaced that cluster */
 };
 
 /* Facts about one member. Unknown numbers are NAN. */

@@ -100,6 +100,7 @@ MEASURE(is_unusable, is_absent(m, DOCTOR_UNUSABLE))
 MEASURE(is_joining, is_absent(m, DOCTOR_JOINING) && has_responding_member(s))
 MEASURE(is_without_cluster, is_absent(m, DOCTOR_JOINING) && !has_responding_member(s))
 MEASURE(is_in_other_cluster, is_absent(m, DOCTOR_OTHER_CLUSTER))
+MEASURE(is_replaced, is_absent(m, DOCTOR_REPLACED))
 MEASURE(is_unstarted, m->id != 0 && !m->is_started)
 MEASURE(is_unstarted_learner, m->is_learner ? is_unstarted(s, m) : 0)
 MEASURE(has_no_space, (m->alarms & DOCTOR_NOSPACE) != 0)
@@ -217,6 +218,9 @@ const struct doctor_check doctor_checks[] = {
      .message = "$E belongs to a different cluster: $R",
      .remedy = "Clients that use both clusters see different data. Check --endpoints. If it is "
                "correct, find out which cluster has the right data before you change any member."},
+    {"replaced", DOCTOR_CRITICAL, "cluster_replaced", .measure_member = is_replaced,
+     .message = "$E: $R",
+     .remedy = "Run `cairnctl rejoin` on that machine, unless its data must replace this cluster."},
     {"member-lists", DOCTOR_CRITICAL, "member_list_mismatch",
      .measure_cluster = has_different_member_lists,
      .message = "the members have different member lists: $M",

@@ -151,6 +151,20 @@ static uint64_t cluster_of(const struct doctor_probe *s)
     return s->status != NULL ? s->status->header->cluster_id : 0;
 }
 
+static void collect_conditions(struct ctl *c, struct client *client, struct doctor_member *m);
+
+/* Returns the message of an endpoint whose cluster a restore has replaced, and otherwise NULL. */
+static const char *replacement_message(struct ctl *c, const struct doctor_probe *s)
+{
+    struct doctor_member m = {0};
+    if (s->status != NULL && s->status->leader == 0) {
+        collect_conditions(c, s->client, &m);
+    }
+    bool is_replaced =
+        m.condition_count > 0 && strcmp(m.conditions[0].name, "cluster_replaced") == 0;
+    return is_replaced ? m.conditions[0].message : NULL;
+}
+
 /* Discards the status of an endpoint that belongs to another cluster. */
 static void check_cluster(struct doctor_collector *col, struct doctor_probe *s)
 {
@@ -160,12 +174,14 @@ static void check_cluster(struct doctor_collector *col, struct doctor_probe *s)
     struct buf text = BUF_INIT;
     buf_printf(&text, "its cluster ID is %" PRIx64 ", and this report is about cluster %" PRIx64,
                cluster_of(s), col->cluster_id);
-    s->absence = DOCTOR_OTHER_CLUSTER;
-    s->failure = arena_copy_text(col->c, &text);
+    const char *replaced = replacement_message(col->c, s);
+    s->absence = replaced != NULL ? DOCTOR_REPLACED : DOCTOR_OTHER_CLUSTER;
+    s->failure = replaced != NULL ? replaced : arena_copy_text(col->c, &text);
     s->status = NULL;
     buf_deinit(&text);
 }
 
+/* Selects the cluster with the most endpoints, and a replaced one only if there is no other. */
 static void select_cluster(struct doctor_collector *col)
 {
     size_t most = 0;
@@ -174,6 +190,9 @@ static void select_cluster(struct doctor_collector *col)
         for (size_t k = 0; k < col->probe_count; k++) {
             count += col->probes[k].status != NULL &&
                      cluster_of(&col->probes[k]) == cluster_of(&col->probes[i]);
+        }
+        if (count > 0 && replacement_message(col->c, &col->probes[i]) == NULL) {
+            count += col->probe_count;
         }
         if (count > most) {
             most = count;

@@ -15,8 +15,8 @@
 #include "base/err.h"
 
 /* Cluster b began at revision 0x100 and time 0x50, and has replaced a. Then c has replaced both. */
-#define RECORD_B "b 100 50 1 a m1=u1,m2=u2"
-#define RECORD_C "c 200 60 2 b a m1=u1,m2=u2"
+#define RECORD_B "b 100 50 7 1 a m1=u1,m2=u2"
+#define RECORD_C "c 200 60 7 2 b a m1=u1,m2=u2"
 
 static void every_row_is_reached(void **state)
 {
@@ -25,10 +25,10 @@ static void every_row_is_reached(void **state)
         enum replacement_row row;
         uint64_t cluster_id, revision; /* revision 0: it has no data */
         const char *machine, *own, *offered;
-        bool is_no_member, is_unlisted;
+        bool is_no_member, is_unlisted, is_removed;
     } cases[] = {
         {REPLACEMENT_NO_RECORD, 0xa, 5, "m2=u2", "", ""},
-        {REPLACEMENT_NO_RECORD, 0xa, 5, "m2=u2", "", "b 100 50 2 a m2=u2"},
+        {REPLACEMENT_NO_RECORD, 0xa, 5, "m2=u2", "", "b 100 50 7 2 a m2=u2"},
         {REPLACEMENT_COPY, 0xb, 0, "m9=u9", "", RECORD_B},
         {REPLACEMENT_OTHER_CLUSTERS, 0xb, 0x100, "m2=u2", RECORD_B, RECORD_B},
         {REPLACEMENT_OTHER_CLUSTERS, 0xb, 0x100, "m2=u2", RECORD_C, RECORD_B},
@@ -36,17 +36,19 @@ static void every_row_is_reached(void **state)
         {REPLACEMENT_OTHER_MACHINES, 0xa, 5, "m2=u", "", RECORD_B},
         {REPLACEMENT_OTHER_MACHINES, 0xa, 5, "m1=u2", "", RECORD_B},
         {REPLACEMENT_RETIRED_RESPONDER, 0xa, 5, "m2=u2", "", RECORD_B, true, true},
+        {REPLACEMENT_RETIRED_RESPONDER, 0xa, 5, "m2=u2", "", RECORD_B, true, false, true},
+        {REPLACEMENT_STOP, 0xa, 5, "m2=u2", "", RECORD_B, false, false, true},
         {REPLACEMENT_NO_DATA_YET, 0xa, 0, "m2=u2", "", RECORD_B},
         {REPLACEMENT_NOT_BELOW, 0xa, 0x100, "m2=u2", "", RECORD_B},
-        {REPLACEMENT_CREATED_LATER, 0xa, 5, "m2=u2", "a 0 51 0 ", RECORD_B},
+        {REPLACEMENT_CREATED_LATER, 0xa, 5, "m2=u2", "a 0 51 7 0 ", RECORD_B},
         {REPLACEMENT_ALREADY_STOPPED, 0xa, 5, "m2=u2", RECORD_B, RECORD_B},
         {REPLACEMENT_ALREADY_STOPPED, 0xa, 5, "m2=u2", RECORD_C, RECORD_B},
         {REPLACEMENT_STOP, 0xa, 0xff, "m2=u2", "", RECORD_B},
         {REPLACEMENT_STOP, 0xa, 5, "m2=u2", "", RECORD_B, true, false},
         {REPLACEMENT_STOP, 0xa, 5, "m2=u2", "", RECORD_B, false, true},
-        {REPLACEMENT_STOP, 0xa, 5, "m2=u2", "a 0 4f 0 ", RECORD_B},
+        {REPLACEMENT_STOP, 0xa, 5, "m2=u2", "a 0 4f 7 0 ", RECORD_B},
         {REPLACEMENT_STOP, 0xa, 5, "m2=u2", RECORD_B, RECORD_C},
-        {REPLACEMENT_STOP, 0xb, 0x100, "m2=u2", "b 100 fff 0 ", RECORD_C}, /* a clock was ahead */
+        {REPLACEMENT_STOP, 0xb, 0x100, "m2=u2", "b 100 fff 7 0 ", RECORD_C}, /* a clock was ahead */
     };
     unsigned reached = 0;
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
@@ -59,6 +61,7 @@ static void every_row_is_reached(void **state)
                                             .revision = cases[i].revision,
                                             .own = &own,
                                             .offered = &offered,
+                                            .is_coordinator_removed = cases[i].is_removed,
                                             .is_responder_a_member = !cases[i].is_no_member,
                                             .is_listed_by_responder = !cases[i].is_unlisted};
         if (replacement_decide(&f) != cases[i].row) {
@@ -74,11 +77,11 @@ static void records_merge_and_stay_bounded(void **state)
     (void)state;
     struct replacement_record r, other;
     struct buf text = BUF_INIT;
-    assert_true(replacement_decode(SLICE_LIT("d 300 1 1 a m2=u2,m3=u3"), &r));
+    assert_true(replacement_decode(SLICE_LIT("d 300 1 7 1 a m2=u2,m3=u3"), &r));
     assert_true(replacement_decode(SLICE_LIT(RECORD_C), &other));
     replacement_merge(&r, &other);
     replacement_encode(&r, &text);
-    assert_string_equal(buf_cstr(&text), "d 300 61 3 a c b m2=u2,m3=u3,m1=u1");
+    assert_string_equal(buf_cstr(&text), "d 300 61 7 3 a c b m2=u2,m3=u3,m1=u1");
     for (unsigned i = 0; i < 2000; i++) {
         char machine[32];
         (void)snprintf(machine, sizeof(machine), "m%u=url", i);

@@ -88,8 +88,8 @@ void replacement_encode(const struct replacement_record *r, struct buf *out)
     if (r->cluster_id == 0) {
         return;
     }
-    buf_printf(out, "%" PRIx64 " %" PRIx64 " %" PRIx64 " %" PRIx64 " ", r->cluster_id,
-               r->first_revision, r->time_ms, r->id_count);
+    buf_printf(out, "%" PRIx64 " %" PRIx64 " %" PRIx64 " %" PRIx64 " %" PRIx64 " ", r->cluster_id,
+               r->first_revision, r->time_ms, r->coordinator_id, r->id_count);
     for (size_t i = 0; i < r->id_count; i++) {
         buf_printf(out, "%" PRIx64 " ", r->ids[i]);
     }
@@ -99,7 +99,8 @@ void replacement_encode(const struct replacement_record *r, struct buf *out)
 static bool record_parse(struct slice text, struct replacement_record *r)
 {
     uint64_t count, id;
-    uint64_t *numbers[] = {&r->cluster_id, &r->first_revision, &r->time_ms, &count};
+    uint64_t *numbers[] = {&r->cluster_id, &r->first_revision, &r->time_ms, &r->coordinator_id,
+                           &count};
     for (size_t i = 0; i < ARRAY_LEN(numbers); i++) {
         if (hex_parse(item_take(&text, ' '), numbers[i]) != 0) {
             return false;
@@ -174,7 +175,7 @@ enum replacement_row replacement_decide(const struct replacement_facts *f)
         return REPLACEMENT_OTHER_MACHINES;
     }
     /* A retired machine may have restored its old disk for another purpose. */
-    if (!f->is_responder_a_member && !f->is_listed_by_responder) {
+    if (!f->is_responder_a_member && (!f->is_listed_by_responder || f->is_coordinator_removed)) {
         return REPLACEMENT_RETIRED_RESPONDER;
     }
     if (!f->has_data) {

@@ -6,8 +6,8 @@
  * A member keeps one record in member/replacement, and publishes it at /cairn/restore. Normally it is
  * the record of its own cluster. A replaced member keeps the record that has stopped it instead.
  *
- * The text is one line: cluster_id, first_revision, time_ms, the number of replaced IDs and those IDs,
- * each in hex and followed by a space, and then the machines.
+ * The text is one line: cluster_id, first_revision, time_ms, coordinator_id, the number of replaced
+ * IDs and those IDs, each in hex and followed by a space, and then the machines.
  *
  * Invariant: only a committed restore creates a record that names a cluster.
  *
@@ -24,8 +24,9 @@ enum { REPLACEMENT_IDS_MAX = 128, REPLACEMENT_MACHINES_BYTES = 8192 };
 
 struct replacement_record {
     uint64_t cluster_id;     /* of the restored cluster; 0: there is no record */
-    uint64_t first_revision; /* of that cluster; 0 if `snapshot restore` has created it */
+    uint64_t first_revision; /* of that cluster; 0 if etcd's commands have created it */
     uint64_t time_ms;        /* Unix time of its creation */
+    uint64_t coordinator_id; /* the member ID that the restoring machine had before; 0: none */
     uint64_t id_count;
     uint64_t ids[REPLACEMENT_IDS_MAX];         /* of the replaced clusters */
     char machines[REPLACEMENT_MACHINES_BYTES]; /* of those clusters: NAME=URL,NAME=URL */
@@ -62,6 +63,7 @@ struct replacement_facts {
     const struct replacement_record *offered;
     bool is_responder_a_member;  /* of this member's cluster */
     bool is_listed_by_responder; /* in its --join */
+    bool is_coordinator_removed; /* this cluster has removed offered->coordinator_id */
 };
 
 /* The first row that applies is the result. */
