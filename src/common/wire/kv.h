@@ -155,13 +155,6 @@ MUST_USE int wire_compaction_req_decode(struct slice in, struct wire_compaction_
  * WIRE_TXN_ARENA_MAX, and ERR_NOMEM. Allocations stay in the arena on failure. */
 MUST_USE int wire_txn_req_decode(struct slice in, struct arena *a, struct wire_txn_req *out);
 
-/* Returns whether a bytes field was present with length 0. etcd before 3.7 distinguishes that from
- * an absent field. */
-static inline bool wire_is_present_but_empty(struct slice s)
-{
-    return s.len == 0 && s.data != NULL;
-}
-
 /* Appends an encoded RangeRequest. The request encoders serve the client library, and normalize
  * requests that were not encoded as etcd encodes them. */
 void wire_range_req_encode(struct buf *out, const struct wire_range_req *r);

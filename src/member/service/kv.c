@@ -8,8 +8,8 @@
  * The client's bytes go into the Raft log unchanged only if etcd would have written the same bytes.
  * etcd re-encodes every request, so its members never see other forms. Up to 3.6, they interpret
  * some of those differently from 3.7 and Cairn: a range_end that is present but empty is an open
- * end, a oneof in several parts is not merged, and a known field with the wrong wire type crashes
- * the process.
+ * end (before 3.6.18), a oneof in several parts is not merged, and a known field with the wrong
+ * wire type crashes the process.
  */
 #include "base/limits.h"
 #include "service/internal.h"
@@ -139,24 +139,6 @@ static void compact_on_message(struct grpc_call *call, struct slice msg)
     buf_deinit(&canonical);
 }
 
-/* ---- reads bypass the log, so etcd 3.6 sees the client's encoding ---- */
-
-static void open_empty_end(const struct service_call *sc, struct slice *range_end)
-{
-    if (wire_is_present_but_empty(*range_end) && service_rules(sc->service)->empty_end_is_open) {
-        *range_end = slice_make("", 1); /* one zero byte */
-    }
-}
-
-static void open_empty_ends(const struct service_call *sc, struct wire_op *ops, size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        if (ops[i].kind == WIRE_OP_RANGE) {
-            open_empty_end(sc, &ops[i].range.range_end);
-        }
-    }
-}
-
 /* ---- txn ---- */
 
 enum { TXN_LARGE_BYTES = 64 << 10 };
@@ -229,11 +211,6 @@ static int txn_read_check_cost(struct service_call *sc)
 
 static void txn_read(struct service_call *sc)
 {
-    for (size_t i = 0; i < sc->txn.compare_count; i++) {
-        open_empty_end(sc, &sc->txn.compares[i].range_end);
-    }
-    open_empty_ends(sc, sc->txn.success, sc->txn.success_count);
-    open_empty_ends(sc, sc->txn.failure, sc->txn.failure_count);
     service_call_set_kind(sc, CORE_TXN_READ);
     bool is_large = sc->arena.used > SERVICE_ARENA_BYTES; /* stays decoded until the response */
     int err = is_large && !grpc_call_reserve(sc->call, sc->arena.used) ? ERR_RPC_TOO_MANY_REQUESTS
@@ -361,9 +338,7 @@ static void range_start(struct grpc_call *call, struct slice msg, bool is_stream
         service_call_end(sc);
         return;
     }
-    if (!is_stream) {
-        open_empty_end(sc, &sc->range.range_end);
-    } else {
+    if (is_stream) {
         mvcc_range_stream_normalize(&sc->range); /* see the pitfalls in client-api 2.1.2 */
     }
     sc->read.range = &sc->range;

@@ -31,7 +31,6 @@ static const struct compat_rules RULES[] = {
         .start_needs_snap_file = true,
         .accepts_v2_entries = true,
         .version_has_storage = true,
-        .empty_end_is_open = true,
         .status_has_quota = true,
         .hash_kv_has_rev = true,
         .accepts_unknown_alarm = true,

@@ -59,14 +59,12 @@ struct compat_rules {
     struct semver version;      /* X.Y.0, the cluster and storage version */
     const char *server_version; /* reported by Status, /version and peer headers */
     enum raftpb_encoding encoding;
-    bool writes_storage_version; /* 3.6+: meta/storageVersion exists */
-    bool message_has_vote;       /* 3.6: raftpb.Message field 13 is always written */
-    bool message_has_snapshot;   /* 3.5: an empty raftpb.Message field 9 is always written */
-    bool start_needs_snap_file;  /* 3.5, 3.6: startup reads the `.snap` file's v2 JSON */
-    bool accepts_v2_entries;     /* 3.5, 3.6; etcd 3.7 crashes on a v2 Request in the log */
-    bool version_has_storage;    /* 3.6+: /version has the key "storage" */
-    /* 3.6: a present but empty range_end is unbounded in reads */
-    bool empty_end_is_open;
+    bool writes_storage_version;     /* 3.6+: meta/storageVersion exists */
+    bool message_has_vote;           /* 3.6: raftpb.Message field 13 is always written */
+    bool message_has_snapshot;       /* 3.5: an empty raftpb.Message field 9 is always written */
+    bool start_needs_snap_file;      /* 3.5, 3.6: startup reads the `.snap` file's v2 JSON */
+    bool accepts_v2_entries;         /* 3.5, 3.6; etcd 3.7 crashes on a v2 Request in the log */
+    bool version_has_storage;        /* 3.6+: /version has the key "storage" */
     bool status_has_quota;           /* 3.6+: Status has dbSizeQuota and downgradeInfo */
     bool hash_kv_has_rev;            /* 3.6+: HashKV has hash_revision */
     bool accepts_unknown_alarm;      /* 3.6+: an unknown alarm type is stored; etcd 3.5 crashes */

@@ -77,7 +77,6 @@ static void version_is_detected(void **state)
         assert_int_equal(level, l);
         assert_true(r->writes_storage_version == (l >= COMPAT_3_6));
         assert_true((r->encoding == RAFTPB_SPARSE) == (l == COMPAT_3_7));
-        assert_true(r->empty_end_is_open == (l == COMPAT_3_6));
     }
 }
 

@@ -79,21 +79,15 @@ static void range_delete_waits_for_a_read_index(void **state)
     core_respond(r, ERR_RPC_NO_SPACE);
 }
 
-static void expect_end(enum compat_version version, struct slice end)
-{
-    struct slice want = version != COMPAT_3_6 ? SLICE_LIT("") : slice_make("", 1);
-    assert_true(slice_equal(end, want));
-}
-
-/* In 3.6, a read with a present but empty range_end extends to the last key. */
-static void empty_range_end_depends_on_the_version(void **state)
+/* etcd 3.6.17 read up to the last key, which 3.6.18 has fixed. */
+static void empty_range_end_selects_one_key(void **state)
 {
     (void)state;
     for (enum compat_version l = COMPAT_3_5; l <= COMPAT_3_7; l++) {
         fake.compat_version = l;
         rpc_bytes(KV "Range", (struct bytes)B("\x0a\x01k\x12\x00"));
         struct core_request *r = fake_peek(CORE_RANGE);
-        expect_end(l, core_read_of(r)->range->range_end);
+        assert_int_equal(core_read_of(r)->range->range_end.len, 0);
         core_respond(r, ERR_RPC_NO_SPACE);
         rpc_bytes(KV "Range", (struct bytes)B("\x0a\x01k"));
         r = fake_peek(CORE_RANGE);
@@ -103,9 +97,9 @@ static void empty_range_end_depends_on_the_version(void **state)
                                             "\x12\x07\x0a\x05\x0a\x01k\x12\x00"
                                             "\x1a\x07\x0a\x05\x0a\x01k\x12\x00"));
         r = fake_peek(CORE_TXN_READ);
-        expect_end(l, core_read_of(r)->txn->compares[0].range_end);
-        expect_end(l, core_read_of(r)->txn->success[0].range.range_end);
-        expect_end(l, core_read_of(r)->txn->failure[0].range.range_end);
+        assert_int_equal(core_read_of(r)->txn->compares[0].range_end.len, 0);
+        assert_int_equal(core_read_of(r)->txn->success[0].range.range_end.len, 0);
+        assert_int_equal(core_read_of(r)->txn->failure[0].range.range_end.len, 0);
         core_respond(r, ERR_RPC_NO_SPACE);
     }
 }
@@ -137,8 +131,8 @@ int main(void)
                                         service_fixture_teardown),
         cmocka_unit_test_setup_teardown(range_delete_waits_for_a_read_index, service_fixture_setup,
                                         service_fixture_teardown),
-        cmocka_unit_test_setup_teardown(empty_range_end_depends_on_the_version,
-                                        service_fixture_setup, service_fixture_teardown),
+        cmocka_unit_test_setup_teardown(empty_range_end_selects_one_key, service_fixture_setup,
+                                        service_fixture_teardown),
         cmocka_unit_test_setup_teardown(shutdown_waits_for_pending_replies, service_fixture_setup,
                                         service_fixture_teardown),
     };

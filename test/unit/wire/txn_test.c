@@ -73,10 +73,7 @@ static void test_min_size_ignores_redundant_encoding(void **state)
     }
     struct wire_delete_req d;
     assert_int_equal(wire_delete_req_decode(slice_make("\x0a\x01k\x12\x00", 5), &d), 0);
-    assert_true(wire_is_present_but_empty(d.range_end));
     assert_int_equal(wire_delete_req_size_min(&d), 3);
-    assert_int_equal(wire_delete_req_decode(slice_make("\x0a\x01k", 3), &d), 0);
-    assert_false(wire_is_present_but_empty(d.range_end));
     arena_deinit(&a);
 }
 
