@@ -7,7 +7,8 @@ import time
 
 import pytest
 
-from cairn_test import until
+from accounts import populate
+from cairn_test import free_port, until
 from cluster import Member
 from conditions import await_findings, doctor_entries, expect_cleared, expect_condition
 from ctl_config import ctl, fails, write
@@ -133,6 +134,29 @@ def assert_needs_password(member, *cert_args):
     assert 'user name is empty' in curl(member, '/v3/kv/range', {'key': 'YQ=='}, *cert_args)
     token = json.loads(curl(member, '/v3/auth/authenticate', {'name': 'root', 'password': 'secret'}, *cert_args))['token']
     assert '"revision"' in curl(member, '/v3/kv/range', {'key': 'YQ=='}, *cert_args, '-H', f'Authorization: {token}')
+
+
+def test_a_certificate_lists_the_members_through_the_json_gateway(t):
+    """Patroni 4.0 does that before it logs in, and with an expired token."""
+    c, m = single(t, args=['--bcrypt-cost=4'])
+    enable_auth(c.start())
+    pki(t, 'issue', 'app', '--no-common-name', '--out=app')
+    cert = ['--cert', 'app/app.crt', '--key', 'app/app.key']
+    for body in ({}, {'linearizable': True}):
+        for args in (['--http1.1'], ['--http2'], ['-H', 'Authorization: expired.1']):
+            assert m.peer_url in curl(m, '/v3/cluster/member/list', body, *cert, *args)
+    for path, body in (('cluster/member/add', {'peerURLs': ['https://127.0.0.1:1']}), ('maintenance/status', {}), ('lease/grant', {'TTL': 9})):
+        assert 'user name is empty' in curl(m, f'/v3/{path}', body, *cert)
+
+
+def test_tls_alone_does_not_list_the_members(t):
+    pki(t, 'init')
+    url = f'https://127.0.0.1:{free_port()}'
+    s = t.server()
+    s.args = ['--bcrypt-cost=4', '--auto-tls', f'--listen-client-urls={s.url},{url}']
+    populate(s.start().ctl)
+    for args in ([s.url], [url], [url, '--cert', 'pki/admin.pem']):  # this member verifies no certificate
+        assert 'user name is empty' in t.run(['curl', '-ksS', '-d', '{}', f'{args[0]}/v3/cluster/member/list', *args[1:]])[0]
 
 
 def test_certificates_for_the_json_gateway(t):

@@ -323,6 +323,7 @@ static bool call_open(struct gateway_call *c)
     struct grpc_local_options o = {
         .path = slice_cstr(c->route->method),
         .peer = net_http_peer(c->req),
+        .is_verified = net_http_is_verified(c->req),
         .quota = net_http_quota(c->req),
         .deadline_ms = c->deadline_ms,
         .ops = &call_ops,

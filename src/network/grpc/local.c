@@ -40,6 +40,7 @@ struct grpc_local_call {
     const struct grpc_local_ops *ops;
     void *arg;
     char *peer;
+    bool is_verified;
     struct message_queue backlog;      /* requests buffered while the service has paused the call */
     struct message_queue out;          /* responses for the caller */
     struct message_queue after_source; /* responses queued while a source is active */
@@ -179,6 +180,7 @@ struct grpc_local_call *grpc_local_open(struct grpc_local *l, const struct grpc_
     lc->local = l;
     lc->ops = o->ops;
     lc->arg = o->arg;
+    lc->is_verified = o->is_verified;
     lc->peer = mem_strdup(o->peer);
     lc->call.conn = &l->conn;
     lc->call.sink = &local_sink;
@@ -205,6 +207,11 @@ void grpc_local_metadata(struct grpc_local_call *lc, struct slice name, struct s
 size_t grpc_local_input_bytes(const struct grpc_local_call *lc)
 {
     return lc->call.headers.meta.cap + lc->backlog.bytes.cap;
+}
+
+bool grpc_local_is_verified(struct grpc_call *call)
+{
+    return call->sink == &local_sink && local_of(call)->is_verified;
 }
 
 /* ---- to the service ---- */

@@ -45,6 +45,7 @@ struct grpc_local_ops {
 struct grpc_local_options {
     struct slice path; /* "/etcdserverpb.KV/Range" */
     const char *peer;  /* copied */
+    bool is_verified;  /* the originating connection has a verified client certificate */
     /* of the originating connection; outlives the call; may be NULL */
     struct client_quota *quota;
     uint64_t deadline_ms; /* on the env_mono_ms clock; 0: none */
@@ -80,5 +81,8 @@ void grpc_local_half_close(struct grpc_local_call *lc);
 void grpc_local_resume(struct grpc_local_call *lc);
 /* Cancels the call. The service gets on_cancel, and the caller gets no further callbacks. */
 void grpc_local_cancel(struct grpc_local_call *lc);
+
+/* For services: returns whether `call` is an in-process call that was opened with is_verified. */
+bool grpc_local_is_verified(struct grpc_call *call);
 
 #endif
