@@ -340,6 +340,7 @@ def test_only_pinned_etcd_names_change(t):
     ('etcdctl get a', {PIN: '3.4'}, 'invalid value'),
     ('etcdutl snapshot status x', {PIN: '3.4'}, 'invalid value'),
     ('etcdctl get a', {PIN: '3.5', 'ETCDCTL_API': '2'}, 'unsupported API version'),
+    ('etcdctl backup --data-dir a --backup-dir b', {PIN: '3.5', 'ETCDCTL_API': '2'}, "needs etcd's own etcdctl"),
     ('etcdutl check v2store --data-dir missing', {PIN: '3.5'}, 'missing'),
 ])
 def test_rejects(t, words, env, error):

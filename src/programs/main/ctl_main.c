@@ -73,6 +73,10 @@ static int check_api_variable(const struct tool_rules *rules, struct buf *error)
         return 0;
     }
     buf_printf(error, "unsupported API version: %s. Unset ETCDCTL_API to use API v3.", api);
+    if (strcmp(api, "2") == 0) {
+        buf_append_cstr(error, "\nA job that runs `etcdctl backup` needs etcd's own etcdctl. "
+                               "`etcdctl snapshot save` backs up all data without that step.");
+    }
     return ERR_UNSUPPORTED;
 }
 
