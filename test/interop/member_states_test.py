@@ -33,6 +33,16 @@ METRICS = ['etcd_server_has_leader', 'etcd_server_is_leader', 'etcd_server_is_le
 
 # A pattern for "state: observation", and why Cairn differs.
 EXPLAINED = {
+    r'starting: (/health.*|/livez|etcd_\w+( of the follower)?|status|members)': 'It answers probes and diagnosis, so that a survivor can be saved.',
+    r'starting: (put|range|local-range|txn|alarms|leases|ttl|auth)': 'The gateway fails at once instead of hanging. It serves no keys.',
+    r'.*: etcd_debugging_(disk_backend_commit|store)_.*': "These describe the phases of bbolt and the v2 store, which Cairn does not have.",
+    r'.*: etcd_network_known_peers': 'etcd keeps a removed member with the value 0. The sum is the same.',
+    r'(learner|after|near|above).*: etcd_\w*snap(shot)?_\w+ of the \w+|learner: etcd_\w*mvcc\w*_put_.*':
+        'etcd sends the new member a snapshot. Cairn still has the whole log, and sends that.',
+    r'.*: etcd_network_(peer_round_trip|disconnected_peers|peer_\w+_failures).*': 'They depend on when a probe runs or a connection is replaced.',
+    r'.*: etcd_server_(slow_|heartbeat_send_failures).*': 'They depend on the load of the machine.',
+    r'(learner|after|near|above).*: etcd_server_proposals_failed_total of the follower|learner: etcd_server_request_duration.*':
+        "etcd also counts a member's own requests, such as the publication of its URLs.",
 }
 
 
@@ -55,8 +65,8 @@ class Observer:
 
     def __init__(self, c, network, etcdctl):
         self.c, self.network, self.etcdctl = c.start(), network, etcdctl
-        leader = c.leader()
-        self.m = next(m for m in c.members if m is not leader)
+        self.leader = c.leader()
+        self.m = next(m for m in c.members if m is not self.leader)
         self.others = [m for m in c.members if m is not self.m]
         self.seen, self.login, self.token = {}, [], None
 
@@ -69,13 +79,15 @@ class Observer:
         return 'ok' if rc == 0 else re.sub('.*(deadline exceeded|DeadlineExceeded).*', 'no answer', error.splitlines()[-1])
 
     def call(self, name):
-        """Returns the error, or each field of the header as "own" if it equals that of the member's status."""
+        """Returns the error, or which fields of the header agree with the member's status, and which other fields are set."""
         path, body = CALLS[name]
         status, text = request(self.m, f'/v3/{path}', body, self.token)
         if status != 200:
             return text if status == 0 else (status, json.loads(text)['message'])
-        own = json.loads(request(self.m, '/v3/maintenance/status', {}, self.token)[1])['header']
-        return {field: 'own' if value == own.get(field) else 'other' for field, value in json.loads(text).get('header', {}).items()}
+        now = json.loads(request(self.m, '/v3/maintenance/status', {}, self.token)[1])
+        own = {**now['header'], 'raft_term': now['raftTerm']}
+        fields = {field: 'own' if value == own.get(field) else 'other' for field, value in json.loads(text).get('header', {}).items()}
+        return fields, sorted(json.loads(text))
 
     def probe(self, path):
         status, text = request(self.m, path)
@@ -86,9 +98,13 @@ class Observer:
         seen, metrics = {}, request(self.m, '/metrics')[1]
         for name in METRICS:
             seen[name] = sorted(float(value) for value in re.findall(rf'^{name}(?:{{.*}})? (\S+)$', metrics, re.M))
+        for role, text in ('follower', metrics), ('leader', request(self.leader, '/metrics')[1]):
+            for name, value in re.findall(r'^(etcd_\w+)(?<!_bucket)(?<!_sum)(?:{.*})? (\S+)$', text, re.M):
+                if float(value) > 0:
+                    seen[f'{name} of the {role}'] = 'above 0'
         if is_avoided:
             seen['all endpoints'] = {self.go_client(None, 'put', 'k', 'v') for _ in range(12)}
-        seen['go put'], seen['put'] = self.go_client([self.m], 'put', 'k', 'v'), self.call('put')
+        seen['go put'], seen['put'] = self.go_client([self.m], 'put', state, 'v'), self.call('put')
         with concurrent.futures.ThreadPoolExecutor(20) as pool:
             reads = {**{name: pool.submit(self.call, name) for name in CALLS if name != 'put'},
                      **{path: pool.submit(self.probe, path) for path in PROBES},
@@ -141,14 +157,15 @@ class Observer:
         self.observe('after a change of members')
 
     def fill(self, share):
-        """Writes until the database has this share of the quota, or a write is rejected."""
-        leader = self.others[0]
-        for _ in range(2000):
-            if leader.metric('etcd_mvcc_db_total_size_in_bytes') >= share * QUOTA:
+        """Writes until a database has this share of the quota, or a write is rejected."""
+        running = [m for m in self.c.members if m.is_running()]
+        for n in range(2000):
+            if max(m.metric('etcd_mvcc_db_total_size_in_bytes') for m in running) >= share * QUOTA:
                 return
-            if request(leader, '/v3/kv/put', {'key': b64('fill'), 'value': b64('x' * 60000)}, self.token)[0] == 429:
+            if request(running[0], '/v3/kv/put', {'key': b64(f'fill/{share}/{n}'), 'value': b64('x' * 60000)}, self.token)[0] == 429:
                 return
-            request(leader, '/v3/maintenance/hash', {}, self.token)  # commits the database
+            for m in running:
+                request(m, '/v3/maintenance/hash', {}, self.token)  # commits the database
 
     def run(self):
         self.observe('healthy')
@@ -160,7 +177,7 @@ class Observer:
         self.login = ['--user=root:new']
         self.token = json.loads(request(self.m, '/v3/auth/authenticate', {'name': 'root', 'password': 'new'})[1])['token']
         self.observe('after a change of users')
-        self.fill(0.945)
+        self.fill(0.94)
         self.observe('near the quota')
         self.fill(2)
         self.observe('above the quota')
@@ -175,12 +192,12 @@ def test_every_difference_is_explained(t):
         with Network(c) as network:
             results.append(Observer(c, network, reference['etcdctl']).run())
     etcd, cairn = results
-    different = [key for key in etcd if etcd[key] != cairn[key]]
-    print(f'{len(etcd)} observations, {len(different)} differ')
+    different = [key for key in etcd | cairn if etcd.get(key) != cairn.get(key)]
+    print(f'{len(etcd | cairn)} observations, {len(different)} differ')
     unexplained = []
     for key in different:
         reason = next((reason for pattern, reason in EXPLAINED.items() if re.fullmatch(pattern, key)), None)
-        print(f'{key}\n    etcd:  {etcd[key]}\n    Cairn: {cairn[key]}\n    {reason}')
+        print(f'{key}\n    etcd:  {etcd.get(key)}\n    Cairn: {cairn.get(key)}\n    {reason}')
         unexplained += [] if reason else [key]
     assert not unexplained
 
