@@ -34,7 +34,7 @@ int64_t quota_for(const struct run_options *o)
 /* At the end of the run there must be space for each member's final write. */
 static uint64_t headroom_bytes(const struct run *r)
 {
-    uint64_t busy = r->o.is_compact_only ? (uint64_t)r->o.quota_bytes / 16 : HEADROOM_BYTES;
+    uint64_t busy = r->o.is_compact_only ? 0 : HEADROOM_BYTES;
     return r->is_quiet ? (uint64_t)r->o.quota_bytes / 4 : busy;
 }
 
@@ -45,8 +45,9 @@ static bool is_full(struct run *r)
     buf_deinit(&body);
     for (unsigned i = 0; i < r->slot_count && !is_near_quota; i++) {
         const struct run_slot *s = &r->slots[i];
-        is_near_quota = slot_is_ready(s) && r->o.quota_bytes > 0 &&
-                        core_is_over_quota(slot_core(s), headroom_bytes(r));
+        is_near_quota =
+            slot_is_ready(s) && r->o.quota_bytes > 0 &&
+            core_used_bytes(slot_core(s)) + headroom_bytes(r) >= (uint64_t)r->o.quota_bytes;
     }
     return is_near_quota;
 }

@@ -586,7 +586,7 @@ void op_check_response(struct run *r, struct run_op *op, struct slice response)
 }
 
 /* A write rejected for lack of space must never be applied. The rejection needs a NOSPACE alarm
- * that the member could have seen, or a write that would grow a nearly full database. */
+ * that the member could have seen, or a write that would grow a full database. */
 static void check_no_space(struct run *r, const struct run_op *op)
 {
     raft_index from = auth_client_applied_index(&op->auth);
@@ -595,15 +595,10 @@ static void check_no_space(struct run *r, const struct run_op *op)
         return;
     }
     /* A write may use only part of the remaining space, which is tiny here (core/quota.c). */
-    if (r->o.is_compact_only && op->kind != OP_PUT && op->kind != OP_TXN) {
+    if (op->kind != OP_PUT && op->kind != OP_TXN) {
         run_fail(r,
                  "deletes must work when full: %s %u of client %u is rejected for "
                  "space, and there was no alarm since entry %" PRIu64,
-                 op_name(op->kind), op->number, op->client, from);
-    } else if (!r->o.is_compact_only) {
-        run_fail(r,
-                 "no alarm: %s %u of client %u is rejected for space, and there was no alarm "
-                 "since entry %" PRIu64,
                  op_name(op->kind), op->number, op->client, from);
     }
 }

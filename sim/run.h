@@ -123,7 +123,7 @@ struct run_options {
     uint32_t range_refill_items;
     uint32_t write_keys;
     int64_t quota_bytes; /* 0: the default, which a run never reaches */
-    /* the operator only compacts; even small quotas have zones (core/quota.c) */
+    /* the operator only compacts */
     bool is_compact_only;
     uint32_t compaction_batch;
     uint64_t corrupt_check_ms;      /* 0: disabled */

@@ -356,6 +356,14 @@ static void small_quota(struct run_options *o)
                    [OP_PUT] = 10, [OP_TXN] = 2, [OP_DELETE] = 1, [OP_GRANT] = 1, [OP_GET] = 2});
 }
 
+/* Some values exceed the reserve, so that they raise the alarm. */
+static void small_quota_large_values(struct run_options *o)
+{
+    small_quota(o);
+    o->keys = 4;
+    o->value_bytes_max = 20000;
+}
+
 static void small_quota_compact_only(struct run_options *o)
 {
     small_quota(o);
@@ -592,7 +600,7 @@ static const struct scenario scenarios[] = {
      BIT(FAULT_MEMBERSHIP) | BIT(FAULT_KILL), 3, snapshots},
     {"disk-full", "architecture.md, Failure handling", BIT(FAULT_DISK_FULL), 3, small_segments},
     {"quota", "client-api 2.5: NOSPACE, compaction, defragmentation, disarmed", CRASHES | CUTS, 3,
-     small_quota},
+     small_quota_large_values},
     {"quota-compaction-only", "how-to/quota.md: the same with compactions only", CRASHES | CUTS, 3,
      small_quota_compact_only},
     {"greedy-clients", "docs/internals/fairness.md",

@@ -203,7 +203,6 @@ struct driver_config slot_driver_config(const struct run_slot *s)
         .range_refill_items = o->range_refill_items,
         .write_keys = o->write_keys,
         .quota_bytes = o->quota_bytes,
-        .quota_floor_bytes = o->is_compact_only,
         .wal_segment_bytes = o->wal_segment_bytes,
         .log_bytes_max = o->log_bytes_max,
         .backlog_bytes_max = o->log_bytes_max / 4,

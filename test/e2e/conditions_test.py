@@ -210,12 +210,8 @@ def test_wal_preallocation(t):
 def test_quota(t):
     s = t.server(args=['--quota-backend-bytes', str(64 << 20)]).start()
     for i in range(100):
-        if s.ctl('put', f'k{i}', input='x' * (1_000_000 if i < 55 else 250_000), ok=False)[2] != 0:
+        if s.ctl('put', f'k{i}', input='x' * 1_000_000, ok=False)[2] != 0:
             break
-    for i in range(2000):  # the rejected put alone exceeded the threshold
-        if 'quota_nearly_full' in active_conditions(s):
-            break
-        s.ctl('put', 'k55', input='x' * 20_000)
     expect_condition(s, 'quota_nearly_full')
 
 

@@ -141,7 +141,7 @@ def test_a_snapshot_of_a_full_database(t):
     """The restored cluster accepts writes. It raises NOSPACE again only if its own quota is exceeded."""
     s = t.server(args=['--quota-backend-bytes', '1000000']).start()
     for i in range(100):
-        if s.ctl('put', f'k{i}', 'x' * 50000, ok=False)[2] != 0:
+        if s.ctl('put', f'k{i}', 'x' * 70000, ok=False)[2] != 0:  # more than the reserve
             break
     assert 'NOSPACE' in s.ctl('alarm', 'list')[0]
     s.ctl('snapshot', 'save', str(t.dir / 'b.db'))

@@ -171,7 +171,7 @@ def test_quota_findings(t):
         i += 1
     assert found == {('quota_usage_high', 'default'): 'warning'} and expect_condition(s, 'quota_usage_high'), found
     while rc == 0:
-        rc = s.ctl('put', f'k{i}', input=value, ok=False)[2]
+        rc = s.ctl('put', f'k{i}', input=value * 3, ok=False)[2]  # more than the reserve
         i += 1
     rc, found, report = doctor(c, awaits=['alarm_nospace'])
     assert rc == 2 and found[('nospace', 'default')] == 'critical', report

@@ -118,7 +118,7 @@ def quota(r):
     usage, raise_quota, compact, verify, auto_compaction, defrag = r.blocks('how-to/quota.md', 6)
     for name in r.members:
         r.at(name, 'echo ETCD_QUOTA_BACKEND_BYTES=2000000 >> /etc/default/cairn; systemctl restart cairn')
-    full = r.admin('for i in $(seq 100); do head -c 40000 /dev/zero | tr "\\0" x | cairnctl put big; done', ok=False)
+    full = r.admin('for i in $(seq 100); do head -c 130000 /dev/zero | tr "\\0" x | cairnctl put big; done', ok=False)
     assert full[2] != 0 and 'mvcc: database space exceeded' in full[1], full
     assert 'NOSPACE' in r.admin('cairnctl alarm list')[0]
     assert ' of 2.0 MB used' in r.run(usage._replace(text=f'! {usage.text}'))  # doctor fails during the alarm

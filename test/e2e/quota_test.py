@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests the backend quota. Near the quota, writes that add data are rejected while others continue."""
+"""Tests the backend quota. At the quota, writes that add data are rejected while others continue."""
 import json
 
 from cairn_test import until
@@ -23,13 +23,11 @@ def fill(s, first=0):
 def test_recovers_without_an_operator(t):
     s = t.server(args=['--quota-backend-bytes', str(64 * MIB)]).start()
     count = fill(s)
-    assert 50 < count < 64, count
-    assert s.ctl('alarm', 'list')[0] == '' and s.get('/health')[0] == 200
-
-    def is_reported():
-        s.ctl('put', '/registry/events/default/000', input=BIG[:40000])
-        return 'new keys are rejected' in str(s.json('endpoint', 'status')[0]['Status'].get('errors'))
-    until('the warning in Status', is_reported)
+    assert count in (67, 68), count  # the quota is 67.1 MB
+    assert s.get('/health')[:2] == (503, '{"health":"false","reason":"ALARM NOSPACE"}\n')
+    for path in ('/health?exclude=NOSPACE', '/health?exclude=NOSPACE&serializable=true', '/livez', '/readyz'):
+        until(f'{path} succeeds', lambda path=path: s.get(path)[0] == 200)
+    assert 'new keys are rejected' in str(s.json('endpoint', 'status')[0]['Status'].get('errors'))
     # A large update adds a version and would leave no space for the write that starts a compaction.
     assert s.ctl('put', '/registry/events/default/001', ok=False, input=BIG)[2] != 0
     assert s.ctl('alarm', 'list')[0] == ''
@@ -42,15 +40,20 @@ def test_recovers_without_an_operator(t):
     rev = s.json('get', 'compact_rev_key')['header']['revision']
     s.ctl('compaction', str(rev), '--physical')
     s.ctl('put', '/registry/events/default/new', BIG[:100000])
+    until('/health succeeds', lambda: s.get('/health')[0] == 200)
     until('the recovery is logged', lambda: 'writes are no longer rejected' in s.log())
     assert s.log().count('writes are rejected because the storage quota') == 1
 
 
-def test_a_very_small_quota_raises_nospace(t):
-    s = t.server(args=['--quota-backend-bytes', str(16 * MIB)]).start()
-    fill(s)
-    line = next(x for x in s.log().splitlines() if 'raised the NOSPACE alarm' in x)
-    assert 'alarm disarm' in line, line
+def test_a_small_quota_has_a_reserve_too(t):
+    s = t.server(args=['--quota-backend-bytes', str(3_000_000)]).start()
+    for key in 'abc':
+        s.ctl('put', key, input=BIG)
+    assert 'database space exceeded' in s.ctl('put', 'new', '1', ok=False)[1]
+    s.ctl('put', 'a', '1')
+    assert s.ctl('alarm', 'list')[0] == '' and s.get('/health')[0] == 503
+    assert fill(s) == 0  # the value is larger than the reserve
+    assert 'NOSPACE' in s.ctl('alarm', 'list')[0]
 
 
 def doctor(s):

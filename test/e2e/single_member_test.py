@@ -185,7 +185,7 @@ def test_data_dir_is_locked(t):
 
 def test_quota_and_alarm(t):
     s = t.server(args=['--quota-backend-bytes', '1000000']).start()
-    value, refused = 'x' * 20000, None
+    value, refused = 'x' * 70000, None  # more than the reserve
     for i in range(200):
         _, err, rc = s.ctl('put', f'k{i}', value, ok=False)
         if rc != 0:

@@ -297,7 +297,7 @@ def row_14_no_space(c):
         m.stop()
         m.start()
         c.wait()
-    big = 'x' * 1000000
+    big = 'x' * 1100000  # more than Cairn's reserve
     out = None
     for i in range(40):
         out = c.ctl('put', f'/big/{i:02}', ok=False, input=big)
@@ -328,7 +328,7 @@ def row_14_alarm_clears_automatically(c):
             m.args = [f'--quota-backend-bytes={cairn_bytes if m.is_cairn else 1 << 30}']
             m.stop()
             m.start()
-            # not c.wait(): a member near its quota reports that it is unhealthy
+            # not c.wait(): a member at its quota reports that it is unhealthy
             until('a linearizable read', lambda m=m: c.ctl('get', 'k', members=[m], ok=False)[2] == 0)
 
     restart_with_quota(80 << 20)
@@ -344,7 +344,7 @@ def row_14_alarm_clears_automatically(c):
 
     until_refused(lambda i: f'/big/{i:02}', 100)
     assert c.ctl('alarm', 'list')[0] == ''  # no alarm yet: writes that do not grow the data are still accepted
-    restart_with_quota(64 << 20)  # Cairn rejects growth early, so writes alone do not reach its quota
+    restart_with_quota(64 << 20)  # Cairn rejects growth, so writes alone do not use up its reserve
     until_refused(lambda i: '/big/00', 1)
     until('alarm', lambda: 'NOSPACE' in c.ctl('alarm', 'list')[0])
     for m in c.members:

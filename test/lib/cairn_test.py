@@ -190,8 +190,8 @@ class Server:
             return 0, ''
 
     def wait_ready(self, secs=HANG_S):
-        """Waits until /health reports true."""
-        self.until(f'{self.name} is ready', lambda: self.is_running() and 'true' in self.probe('/health')[1], secs)
+        """Waits until /health reports true, apart from a full quota."""
+        self.until(f'{self.name} is ready', lambda: self.is_running() and 'true' in self.probe('/health?exclude=NOSPACE')[1], secs)
         return self
 
     def wait_listening(self):

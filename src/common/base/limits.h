@@ -22,10 +22,6 @@
 
 /* Backend (docs/internals/storage.md). */
 #define LIMIT_QUOTA_BYTES_DEFAULT 2147483648
-/* smaller quotas are assumed to be tests and follow etcd's rules */
-#define LIMIT_QUOTA_FLOOR_BYTES (64u << 20)
-/* the last 1/N of the quota is a reserve in which the data may not grow */
-#define LIMIT_QUOTA_RESERVE_DIVISOR 16
 #define LIMIT_BATCH_INTERVAL_MS 100
 #define LIMIT_BATCH_OPS 10000
 #define LIMIT_WRITE_BUFFER_BYTES (64u << 20) /* applied, but not yet committed to the file */

@@ -93,7 +93,7 @@ static int apply_normal(struct core *c, const struct raft_entry *e, bool *out_en
     struct buf *body = r != NULL && r->kind == CORE_PROPOSE ? core_proposal_of(r)->response : NULL;
     struct apply_result res;
     int64_t rev_before = state_machine_rev(c->machine);
-    err = state_machine_apply(c->machine, e, c->config.quota_bytes, body, &res);
+    err = state_machine_apply(c->machine, e, core_alarm_bytes(c), body, &res);
     if (err == ERR_COLD) {
         struct core_job *job = core_job_push(c, CORE_JOB_FETCH, NULL);
         job->fetch = mvcc_write_fetch(state_machine_store(c->machine));

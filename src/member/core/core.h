@@ -51,8 +51,6 @@ struct core_config {
     uint64_t request_bytes_max;
     uint32_t txn_ops_max;
     int64_t quota_bytes; /* <= 0: no quota */
-    /* smaller quotas get no early rejection thresholds (quota.c) */
-    uint64_t quota_floor_bytes;
     /* records per compaction batch; a large batch runs in slices */
     uint32_t compaction_batch;
     uint64_t compaction_sleep_ms; /* pause after a batch, divided among its slices */
@@ -289,12 +287,9 @@ struct core_status {
 /* Fills `out` with the current status. A fenced member reports itself as a follower without a
  * leader. */
 void core_status(const struct core *c, struct core_status *out);
-/* Returns true if a write of `cost` bytes would reach the quota (client-api 2.5.1). Returns false
- * if `cost` is 0 or there is no quota. */
-bool core_is_over_quota(const struct core *c, uint64_t cost);
-/* Returns true if the database is so close to its quota that writes which add data are rejected
+/* Returns true if the database has reached its quota, so that writes which add data are rejected
  * (quota.c). */
-bool core_is_nearly_full(const struct core *c);
+bool core_is_at_quota(const struct core *c);
 /* Returns the bytes that count against the quota. Free pages do not count. */
 uint64_t core_used_bytes(const struct core *c);
 /* Returns the used percentage of the quota, at most 100. Returns 0 without a quota. */

@@ -474,6 +474,11 @@ struct core_request *core_first_expired(const struct core *c, const struct list 
 
 /* Initializes the quota state. */
 void core_quota_init(struct core *c);
+/* Returns the usage that raises NOSPACE: the quota plus its reserve. Returns 0 without a quota. */
+int64_t core_alarm_bytes(const struct core *c);
+/* Returns true if a write of `cost` bytes (client-api 2.5.1) would reach core_alarm_bytes. Returns
+ * false if `cost` is 0 or there is no quota. */
+bool core_exceeds_reserve(const struct core *c, uint64_t cost);
 /* Expires waiters, and raises or clears the alarm. */
 void core_quota_tick(struct core *c);
 /* Fails the requests that wait for the alarm. */
@@ -482,10 +487,10 @@ void core_quota_stop(struct core *c);
 void core_raise_nospace(struct core *c);
 /* Raises the alarm again after the automatic disarm removed one that an operator had just set. */
 void core_restore_manual_alarm(struct core *c);
-/* Returns true if the database is nearly full and `p` would add data. Such a rejection raises no
+/* Returns true if the database is at its quota and `p` would add data. Such a rejection raises no
  * alarm. */
 bool core_is_growth_rejected(const struct core *c, const struct core_proposal *p);
-/* Fails `r` with ERR_RPC_NO_SPACE. If it exceeds the quota, the reply waits until the alarm is
+/* Fails `r` with ERR_RPC_NO_SPACE. If it exceeds the reserve, the reply waits until the alarm is
  * raised. */
 void core_reject_no_space(struct core *c, struct core_request *r);
 

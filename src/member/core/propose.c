@@ -50,7 +50,7 @@ static uint64_t apply_gap_max(const struct core *c, uint32_t which)
 static int admit(const struct core *c, const struct core_proposal *p, size_t entry_bytes)
 {
     ensure(state_machine_applied(c->machine) <= state_machine_committed(c->machine));
-    if (core_is_over_quota(c, p->quota_cost)) {
+    if (core_exceeds_reserve(c, p->quota_cost)) {
         return ERR_RPC_NO_SPACE;
     }
     if (p->reject_err != 0) {

@@ -3,21 +3,20 @@
  * Enforces the space quota, and raises and clears the NOSPACE alarm.
  *
  * The alarm is replicated. While it is raised, every member rejects every put, including the one
- * with which Kubernetes starts the compaction that would free space. This file therefore rejects
- * growth early, so that the alarm is rarely reached. Only used bytes count, not free pages. Every
- * difference from etcd is at admission, which is local to the member:
+ * with which Kubernetes starts the compaction that would free space. At the quota, this file
+ * therefore rejects only growth, and the alarm is at the end of a reserve above the quota. Only
+ * used bytes count, not free pages. Every difference from etcd is local to the member:
  *
- *     15/16 of the quota   Growth is rejected: new keys and much longer values. Deletes and
+ *     the quota            Growth is rejected: new keys and much longer values. Deletes and
  *                          updates continue. An update adds a version until the next
  *                          compaction, so it may use only a fraction of the remaining
- *                          space. Large updates thus stop long before heartbeats do.
- *     63/64                Only the key that starts a Kubernetes compaction may change.
- *     the quota            As in etcd, the rejecting member proposes the alarm. The reply
+ *                          reserve. Large updates thus stop long before heartbeats do.
+ *     3/4 of the reserve   Only the key that starts a Kubernetes compaction may change.
+ *     the whole reserve    As in etcd, the rejecting member proposes the alarm. The reply
  *                          waits for it, so the client finds it in `alarm list`.
- *     below 7/8 for 10 s   The member disarms its own alarm.
+ *     7/8 of the quota     After 10 s below this, the member disarms its own alarm.
  *
- * A quota below config.quota_floor_bytes has only the alarm. A failed alarm proposal is retried on
- * the next tick.
+ * A failed alarm proposal is retried on the next tick.
  *
  * Invariants:
  * - U1 At most one alarm proposal is in flight. Requests that wait here never reached Raft.
@@ -26,11 +25,12 @@
  *
  * See apply/alarm.c; client-api 2.5; docs/how-to/quota.md.
  */
-#include "base/limits.h"
+#include "base/bytes.h"
 #include "base/log.h"
 #include "core/internal.h"
 
 enum {
+    RESERVE_DIVISOR = 16,     /* the reserve is 1/16 of the quota */
     DISARM_DELAY_MS = 10000,  /* usage must stay low this long before the alarm is disarmed */
     VALUE_GROWTH_BYTES = 512, /* an update may lengthen a value by this much */
     UPDATE_DIVISOR = 64,      /* one update may use 1/64 of the remaining space */
@@ -55,25 +55,31 @@ unsigned core_quota_percent(const struct core *c)
     return used < quota ? (unsigned)(used / (quota / 100 + 1)) : 100;
 }
 
-bool core_is_over_quota(const struct core *c, uint64_t cost)
+int64_t core_alarm_bytes(const struct core *c)
 {
-    return cost > 0 && c->config.quota_bytes > 0 &&
-           core_used_bytes(c) + cost >= (uint64_t)c->config.quota_bytes;
+    if (c->config.quota_bytes <= 0) {
+        return 0;
+    }
+    uint64_t quota = (uint64_t)c->config.quota_bytes;
+    return (int64_t)u64_min(quota + quota / RESERVE_DIVISOR, INT64_MAX);
 }
 
-/* Only tests use a quota of a few pages, and they expect exactly etcd's behavior. */
-static bool has_thresholds(const struct core *c)
+bool core_exceeds_reserve(const struct core *c, uint64_t cost)
 {
-    return c->config.quota_bytes > 0 &&
-           (uint64_t)c->config.quota_bytes >= c->config.quota_floor_bytes;
+    return cost > 0 && c->config.quota_bytes > 0 &&
+           core_used_bytes(c) + cost >= (uint64_t)core_alarm_bytes(c);
 }
 
 /* In-flight proposals count, or a burst would cross all thresholds at once. */
-bool core_is_nearly_full(const struct core *c)
+static bool is_at_quota_without(const struct core *c, uint64_t own_bytes)
 {
-    uint64_t quota = has_thresholds(c) ? (uint64_t)c->config.quota_bytes : UINT64_MAX;
-    return core_used_bytes(c) + core_inflight_bytes(c) >=
-           quota - quota / LIMIT_QUOTA_RESERVE_DIVISOR;
+    return c->config.quota_bytes > 0 && core_used_bytes(c) + core_inflight_bytes(c) >=
+                                            (uint64_t)c->config.quota_bytes + own_bytes;
+}
+
+bool core_is_at_quota(const struct core *c)
+{
+    return is_at_quota_without(c, 0);
 }
 
 /* ---- admission ---- */
@@ -82,7 +88,7 @@ bool core_is_nearly_full(const struct core *c)
  * it. */
 static int64_t allowed_growth(const struct core *c, const struct core_proposal *p)
 {
-    uint64_t quota = (uint64_t)c->config.quota_bytes, end = quota - quota / 64;
+    uint64_t quota = (uint64_t)c->config.quota_bytes, end = quota + quota / RESERVE_DIVISOR / 4 * 3;
     uint64_t used = core_used_bytes(c) + core_inflight_bytes(c);
     uint64_t left = used < end ? end - used : 0;
     return p->quota_cost <= left / UPDATE_DIVISOR ? VALUE_GROWTH_BYTES : MVCC_ANY_PUT_GROWS;
@@ -122,7 +128,9 @@ static bool txn_grows(const struct core *c, const struct core_proposal *p)
 
 bool core_is_growth_rejected(const struct core *c, const struct core_proposal *p)
 {
-    if (p->quota_cost == 0 || !core_is_nearly_full(c)) {
+    /* The write that crosses the quota is admitted. Otherwise the usage would stay below the quota,
+     * and the member would report good health while it rejects writes. */
+    if (p->quota_cost == 0 || !is_at_quota_without(c, p->counted_bytes)) {
         return false;
     }
     switch (p->which) {
@@ -187,10 +195,7 @@ static void on_alarm_raised(struct core *c, uint32_t which, int err)
         log_warn("storage quota reached; raised the NOSPACE alarm, and the cluster rejects writes",
                  LOG_U64("used-bytes", core_used_bytes(c)),
                  LOG_I64("quota-bytes", c->config.quota_bytes),
-                 LOG_STR("disarmed",
-                         has_thresholds(c)
-                             ? "automatically, when 1/8 of the quota is free"
-                             : "only by `cairnctl alarm disarm`, because the quota is very small"));
+                 LOG_STR("disarmed", "automatically, when 1/8 of the quota is free"));
         core_abort_all(c, &c->quota.rejected, ERR_RPC_NO_SPACE);
     }
 }
@@ -205,11 +210,11 @@ void core_raise_nospace(struct core *c)
     propose(c, c->member_id, true, on_alarm_raised);
 }
 
-/* Logs the first rejection, because no alarm reports those below the quota. */
+/* Logs the first rejection, because no alarm reports those within the reserve. */
 static void count_rejection(struct core *c)
 {
     if (c->quota.rejections++ == 0) {
-        log_warn("writes are rejected because the storage quota is nearly used up",
+        log_warn("writes are rejected because the storage quota is used up",
                  LOG_U64("used-bytes", core_used_bytes(c)),
                  LOG_I64("quota-bytes", c->config.quota_bytes),
                  LOG_STR("next",
@@ -223,8 +228,8 @@ void core_reject_no_space(struct core *c, struct core_request *r)
     ensure(r->kind == CORE_PROPOSE);
     ensure(!list_node_is_linked(&r->node));
     count_rejection(c);
-    if (has_nospace(c) || !core_is_over_quota(c, core_proposal_of(r)->quota_cost)) {
-        /* the alarm is already raised, or the database is only nearly full */
+    if (has_nospace(c) || !core_exceeds_reserve(c, core_proposal_of(r)->quota_cost)) {
+        /* the alarm is already raised, or the reserve is not used up */
         core_reply(c, r, ERR_RPC_NO_SPACE);
         return;
     }
@@ -250,15 +255,14 @@ static void on_alarm_disarmed(struct core *c, uint32_t which, int err)
 static bool is_below_disarm_limit(const struct core *c)
 {
     uint64_t quota = (uint64_t)c->config.quota_bytes;
-    return c->config.quota_bytes <= 0 ||
-           (has_thresholds(c) && core_used_bytes(c) < quota - quota / 8);
+    return c->config.quota_bytes <= 0 || core_used_bytes(c) < quota - quota / 8;
 }
 
 static void maybe_disarm(struct core *c)
 {
     struct schema_alarm alarm;
     if (c->quota.rejections > 0 && is_below_disarm_limit(c) && !has_nospace(c) &&
-        !core_is_nearly_full(c)) {
+        !core_is_at_quota(c)) {
         log_info("writes are no longer rejected by the storage quota",
                  LOG_U64("rejected-requests", c->quota.rejections),
                  LOG_U64("used-bytes", core_used_bytes(c)));

@@ -432,8 +432,6 @@ static int make_core(struct boot *b)
         .txn_ops_max = dc->txn_ops_max,
         /* a standby must hold all that its source does */
         .quota_bytes = dc->is_standby ? -1 : d->quota_bytes,
-        .quota_floor_bytes =
-            dc->quota_floor_bytes == 0 ? LIMIT_QUOTA_FLOOR_BYTES : dc->quota_floor_bytes,
         .compaction_batch =
             dc->compaction_batch == 0 ? LIMIT_COMPACTION_BATCH : dc->compaction_batch,
         .compaction_sleep_ms = dc->compaction_sleep_ms,

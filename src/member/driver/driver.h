@@ -74,9 +74,8 @@ struct driver_config {
     uint64_t request_bytes_max;
     uint64_t request_memory_max; /* see mvcc_options; 0 = unlimited */
     uint32_t txn_ops_max;
-    int64_t quota_bytes;        /* 0 = default, negative = none */
-    uint64_t quota_floor_bytes; /* see core_config; 0 = default */
-    uint64_t snapshot_count;    /* 0 = default */
+    int64_t quota_bytes;     /* 0 = default, negative = none */
+    uint64_t snapshot_count; /* 0 = default */
     uint64_t snapshot_catchup;
     uint32_t max_snapshots;
     uint32_t max_wals;

@@ -146,7 +146,7 @@ static bool is_liveness_query(struct net_http_req *req)
 static bool fails_health(struct net_http_req *req, enum condition_id id)
 {
     const struct condition *c = &conditions[id];
-    const char *exclude = c->is_etcd ? c->alarm : c->check;
+    const char *exclude = c->alarm != NULL ? c->alarm : c->check;
     unsigned probe = !c->is_etcd && is_liveness_query(req) ? PROBE_LIVEZ : PROBE_HEALTH;
     if (id == CONDITION_NO_LEADER && httpapi_query_has(req, "serializable", "true")) {
         return false;

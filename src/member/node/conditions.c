@@ -33,7 +33,7 @@ static void collect_quota(const struct node *n, struct condition_set *set)
         condition_raise(set, CONDITION_QUOTA_STORED, "%" PRId64 " bytes", quota);
     }
     uint64_t percent = quota > 0 ? core_used_bytes(core) * 100 / (uint64_t)quota : 0;
-    if (percent >= HEALTH_QUOTA_PERCENT && !core_is_nearly_full(core)) {
+    if (percent >= HEALTH_QUOTA_PERCENT && !core_is_at_quota(core)) {
         condition_raise(set,
                         n->config.driver.is_standby ? CONDITION_STANDBY_QUOTA_LOW
                                                     : CONDITION_QUOTA_USAGE_HIGH,
@@ -114,7 +114,7 @@ static void collect_storage(struct driver *driver, struct condition_set *set)
         condition_raise(set, CONDITION_WAL_PREALLOCATION_FAILING, "%s",
                         err_text(stats->wal_preallocation_err));
     }
-    if (core_is_nearly_full(core)) {
+    if (core_is_at_quota(core)) {
         condition_raise(set, CONDITION_QUOTA_NEARLY_FULL,
                         "new keys are rejected; deletes and compactions continue");
     }

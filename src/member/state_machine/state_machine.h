@@ -75,7 +75,7 @@ const struct raft_entry *state_machine_next(const struct state_machine *m);
 /* Decodes a normal, non-empty entry, as apply_begin does. Call state_machine_apply next. */
 MUST_USE int state_machine_apply_begin(struct state_machine *m, const struct raft_entry *e,
                                        uint64_t *out_id);
-/* Applies the entry. `quota_bytes` is the current quota (<= 0: none). `body` receives the response
+/* Applies the entry. `quota_bytes` includes the reserve (<= 0: none). `body` receives the response
  * and is NULL if no client is waiting.
  *
  * ERR_COLD: run mvcc_write_fetch on a worker, call state_machine_fetch_done, and repeat.

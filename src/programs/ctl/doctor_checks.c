@@ -276,17 +276,15 @@ const struct doctor_check doctor_checks[] = {
     {"nospace", DOCTOR_CRITICAL, "alarm_nospace", .measure_member = has_no_space,
      .needs_quorum = true,
      .message = "has reached its quota (NOSPACE alarm), so the cluster rejects writes",
-     .remedy =
-         FREE_SPACE " The alarm then clears automatically. For an etcd member or a quota below 64 "
-                    "MiB, also run `cairnctl defrag --cluster` and `cairnctl alarm disarm`."},
+     .remedy = FREE_SPACE " The alarm then clears automatically. For an etcd member, "
+                          "also run `cairnctl defrag --cluster` and `cairnctl alarm disarm`."},
     {"quota", DOCTOR_CRITICAL, "quota_nearly_full", .measure_member = quota_usage, .limit = 0.95,
      .unit = DOCTOR_FRACTION, .is_fallback = true, .needs_quorum = true,
      .message = "uses $V of its quota; new keys are rejected, or soon will be",
      .remedy = FREE_SPACE},
     {"quota", DOCTOR_WARNING, "quota_usage_high", .measure_member = quota_usage,
      .limit = (double)HEALTH_QUOTA_PERCENT / 100, .unit = DOCTOR_FRACTION, .is_fallback = true,
-     .needs_quorum = true,
-     .message = "uses $V of its quota; new keys are rejected when it is nearly full",
+     .needs_quorum = true, .message = "uses $V of its quota; new keys are rejected when it is full",
      .remedy = FREE_SPACE},
     {"quota_mismatch", DOCTOR_WARNING, "quota_mismatch", .measure_member = has_smaller_quota,
      .message = "has a smaller quota than another member; when it reaches that quota, its NOSPACE "

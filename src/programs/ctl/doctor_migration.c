@@ -154,12 +154,6 @@ static double lacks_quota(const struct doctor_state *s, const struct doctor_memb
     return m->has_status && isnan(quota_of(m));
 }
 
-static double quota_in_use(const struct doctor_state *s, const struct doctor_member *m)
-{
-    (void)s;
-    return m->is_etcd ? m->in_use_bytes / quota_of(m) : NAN;
-}
-
 static double etcd_members(const struct doctor_state *s)
 {
     return (double)doctor_etcd_count(s);
@@ -202,11 +196,6 @@ const struct doctor_check doctor_migration_checks[] = {
      .message = "has a smaller quota than another member; when it reaches that quota, its NOSPACE "
                 "alarm stops writes on all members",
      .remedy = "Restart it with $Q."},
-    /* Cairn rejects new keys at 15/16 of the quota (core/quota.c). The limit leaves a margin. */
-    {"migration-space", DOCTOR_WARNING, "migration_quota", BLOCKS, .measure_member = quota_in_use,
-     .limit = 0.9, .unit = DOCTOR_FRACTION,
-     .message = "its data takes $V of its quota, and Cairn rejects new keys from 94 % on",
-     .remedy = "Compact the history, delete keys, or raise --quota-backend-bytes on all members."},
     /* The same name as the version checks, so that those suppress it. */
     {"migration-version", DOCTOR_WARNING, "migration_patch_unverified", UNVERIFIED,
      .measure_member = has_old_patch,

@@ -10,7 +10,6 @@
 
 #include "backup/repository/timeline.h"
 #include "base/error_text.h"
-#include "base/limits.h"
 #include "base/log.h"
 #include "core/conditions.h"
 #include "core/db_access.h"
@@ -306,8 +305,7 @@ bool standby_replace_is_promoting(const struct standby *s)
 static bool fits_quota(const struct standby *s)
 {
     int64_t quota = driver_quota_bytes(s->driver);
-    return quota < 0 || core_used_bytes(driver_core(s->driver)) <
-                            (uint64_t)(quota - quota / LIMIT_QUOTA_RESERVE_DIVISOR);
+    return quota < 0 || core_used_bytes(driver_core(s->driver)) < (uint64_t)quota;
 }
 
 void standby_replace_start(struct standby *s, enum replace_kind kind)

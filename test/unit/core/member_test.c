@@ -242,7 +242,7 @@ static void nospace_alarm_blocks_writes_until_disarmed(void **state)
     (void)state;
     m.config.quota_bytes = 200000;
     start();
-    char value[5000];
+    char value[13000]; /* more than the reserve */
     memset(value, 'x', sizeof(value) - 1);
     value[sizeof(value) - 1] = 0;
     int err = 0;

@@ -24,7 +24,6 @@ static void start_small(void)
 {
     memset(value, 'x', VALUE);
     m.config.quota_bytes = QUOTA;
-    m.config.quota_floor_bytes = 1;
     m.config.batch_interval_ms = 10;
     start();
 }
@@ -60,7 +59,7 @@ static int fill(void)
     return 0;
 }
 
-/* Fills the quota completely with puts of compact_rev_key, the only key that may use all of it. */
+/* Fills the reserve with puts of compact_rev_key, the only key that may use all of it. */
 static void fill_to_alarm(void)
 {
     int err = 0;
@@ -82,8 +81,8 @@ static void new_keys_are_rejected_first(void **state)
     start_small();
     int count = fill();
     /* a reserve remains for the writes below */
-    assert_true(core_used_bytes(core()) < QUOTA);
-    assert_true(core_used_bytes(core()) > QUOTA / 8 * 7);
+    assert_in_range(core_used_bytes(core()), QUOTA, QUOTA + QUOTA / 32);
+    assert_true(core_is_at_quota(core()));
     assert_int_equal(alarms(), 0);
     for (int i = 0; i < 20; i++) {
         assert_int_equal(mf_put(&m, "k0001", value + VALUE - 300), 0);
@@ -141,7 +140,7 @@ static void automatic_alarm_clears_when_space_is_freed(void **state)
     mf_die(&m);
     start(); /* remembers that the alarm is automatic */
     assert_int_equal(alarms(), 1);
-    for (int i = 0; i < 60; i++) {
+    for (int i = 0; i < 80; i++) {
         char key[16];
         key_name(key, i);
         assert_int_equal(mf_delete(&m, key), 0);
@@ -165,18 +164,16 @@ static void manual_alarm_is_not_cleared(void **state)
     assert_int_equal(mf_put(&m, "a", "b"), ERR_RPC_NO_SPACE);
 }
 
-/* etcd's own tests use a quota of a few pages and expect etcd's behavior. */
-static void tiny_quota_behaves_as_in_etcd(void **state)
+/* etcd's own tests use a quota of a few pages and expect the alarm. */
+static void write_above_the_reserve_raises_the_alarm(void **state)
 {
     (void)state;
     start_small();
     assert_int_equal(mf_stop(&m), 0);
-    m.config.quota_floor_bytes = 0;
+    m.config.quota_bytes = 13 * 4096;
     start();
     (void)fill();
     assert_int_equal(alarms(), 1);
-    assert_int_equal(mf_delete(&m, "k0000"), 0);
-    compact_all();
     mf_wait_ms(&m, 30000);
     assert_int_equal(alarms(), 1);
 }
@@ -294,7 +291,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(new_keys_are_rejected_first),        TEST(automatic_alarm_clears_when_space_is_freed),
-        TEST(manual_alarm_is_not_cleared),        TEST(tiny_quota_behaves_as_in_etcd),
+        TEST(manual_alarm_is_not_cleared),        TEST(write_above_the_reserve_raises_the_alarm),
         TEST(raised_quota_clears_the_alarm),      TEST(warning_precedes_a_full_quota),
         TEST(commit_waits_for_disk_space),        TEST(member_with_a_full_disk_can_stop),
         TEST(updates_leave_space_for_compaction),

@@ -455,8 +455,8 @@ static void migration_has_a_verdict_and_a_next_step(void **s)
     expect_migration(DOCTOR_MIGRATION_BLOCKED, "Resolve migration_version,");
     members[0].minor = members[1].minor = members[2].minor = 8;
     expect_migration(DOCTOR_MIGRATION_BLOCKED, "Resolve migration_version,");
-    members[0].in_use_bytes = members[0].db_bytes = 1.85e9;
-    expect_migration(DOCTOR_MIGRATION_BLOCKED, "Resolve migration_quota,");
+    members[0].in_use_bytes = members[0].db_bytes = 1.95e9;
+    expect_migration(DOCTOR_MIGRATION_BLOCKED, "Resolve quota_nearly_full,");
     state.downgrade = "3.6";
     members[1].lag = 5000;
     expect_migration(DOCTOR_MIGRATION_BLOCKED, "Resolve member_lagging, downgrade_in_progress,");

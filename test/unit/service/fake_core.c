@@ -298,7 +298,7 @@ uint64_t mvcc_live_bytes(const struct mvcc_store *s)
     return 5000;
 }
 
-bool core_is_nearly_full(const struct core *c)
+bool core_is_at_quota(const struct core *c)
 {
     (void)c;
     return false;
