@@ -77,7 +77,7 @@ def recovers(s):
     delete_and_compact(s, 'k/0/')  # every other record, so that the compaction has to rewrite leaves
     delete_and_compact(s, 'k/1/')
     s.ctl('defrag')
-    assert (s.disk / 'member/snap/db').stat().st_size < 4 * MIB
+    until('the file is truncated', lambda: (s.disk / 'member/snap/db').stat().st_size < 4 * MIB)
     s.wait_ready()
     expect_cleared(s, 'disk_nearly_full')
     s.ctl('put', 'a', '1')

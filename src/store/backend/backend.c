@@ -378,7 +378,7 @@ uint64_t backend_reported_size_bytes(const struct backend *b)
 {
     enum { SLACK_BYTES = 32 << 20 };
     uint64_t size = backend_size_bytes(b), file = bolt_db_file_bytes(b->file->db);
-    return file > size + SLACK_BYTES ? file : size;
+    return file > size + SLACK_BYTES && b->defrag.stage != DEFRAG_TRUNCATING ? file : size;
 }
 
 int backend_check_file(struct backend *b)

@@ -249,7 +249,8 @@ MUST_USE int backend_view_scan(struct backend_view *v, int64_t from,
 struct backend_batch *backend_batch_prepare_maintenance(struct backend *b, uint64_t now_ms);
 /* Requests that the file be made as small as its contents allow. Returns an ID for
  * backend_defrag_result. `is_exclusive` means that nothing else uses the disk: the rate limit is
- * ignored, and backend_batch_prepare_maintenance returns batches until the work is done. */
+ * ignored, and backend_batch_prepare_maintenance returns batches until the work is done. Without
+ * it, the truncation of the file can continue after the result. */
 uint64_t backend_defrag_request(struct backend *b, bool is_exclusive);
 /* Returns ERR_AGAIN while the request is in progress (backend_batch_prepare_maintenance drives it),
  * then the result of the last finished request: 0 or the error that ended it. */
@@ -303,7 +304,8 @@ bool backend_has_deferred_removals(const struct backend *b);
 /* Returns the high-water mark times the page size (etcd's dbSize). */
 uint64_t backend_size_bytes(const struct backend *b);
 /* Returns the dbSize for Status: backend_size_bytes as in etcd, or the file length if that is more
- * than 32 MiB larger. */
+ * than 32 MiB larger. The part that a finished Defragment request is still truncating does not
+ * count, because scripts read the size immediately. */
 uint64_t backend_reported_size_bytes(const struct backend *b);
 /* See bolt_db_check_file. Thread: backend. */
 MUST_USE int backend_check_file(struct backend *b);

@@ -41,6 +41,7 @@ enum defrag_stage {
     DEFRAG_IDLE,
     DEFRAG_RELOCATING,
     DEFRAG_RECLAIMING, /* waits for the commits that release the old pages and truncate the file */
+    DEFRAG_TRUNCATING, /* a request has its result; only the file's length is still too large */
 };
 
 /* State of online_defrag.c. Sizes are in pages unless the name gives a unit. */

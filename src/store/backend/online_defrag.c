@@ -18,6 +18,10 @@
  * immediately and shrinks the file as far as possible. If the file was opened without a scan for
  * free pages (bolt_db_freelist_state), shrinking waits until they are known.
  *
+ * A client's request ends when the reported size (dbSize) is final, because etcdctl times out after
+ * 5 s. The stage TRUNCATING then releases the rest of the file, and ends with the first commit that
+ * truncates nothing.
+ *
  * Invariants:
  * - P1: Only page placement changes, never the data that is read or written.
  * - P2: Relocation does not grow the file.
@@ -69,6 +73,12 @@ static bool is_request_running(const struct online_defrag *s)
 {
     ensure(s->requests_done <= s->requests_started);
     return s->requests_done < s->requests_started;
+}
+
+/* Returns true while the file is being shrunk as far as possible. */
+static bool is_shrinking_fully(const struct online_defrag *s)
+{
+    return is_request_running(s) || s->stage == DEFRAG_TRUNCATING;
 }
 
 /* ---- target size ---- */
@@ -224,15 +234,6 @@ static void poll_file_state(struct backend *b)
     b->defrag.freelist_state = bolt_db_freelist_state(b->file->db);
 }
 
-/* Truncation is throttled only while clients write, because the requester is waiting and etcdctl
- * times out after 5 s. */
-static bool should_throttle_truncate(const struct online_defrag *s)
-{
-    return is_request_running(s) &&
-           s->stats.file_bytes > s->stats.size_bytes + BOLT_TRUNCATE_STEP_BYTES &&
-           s->now_ms < s->writes_active_until_ms;
-}
-
 static uint64_t request_budget(struct backend *b, uint64_t want)
 {
     struct online_defrag *s = &b->defrag;
@@ -256,7 +257,7 @@ void online_defrag_plan(struct backend *b, struct defrag_work *w, uint64_t now_m
     }
     *w = (struct defrag_work){.keep_bytes = UINT64_MAX,
                               .is_urgent = rate_limiter_is_urgent(b->rate_limiter)};
-    if (is_request_running(s)) {
+    if (is_shrinking_fully(s)) {
         w->keep_bytes = 0;
         w->is_first = s->is_request_new;
         s->is_request_new = false;
@@ -267,7 +268,7 @@ void online_defrag_plan(struct backend *b, struct defrag_work *w, uint64_t now_m
     if (s->stage == DEFRAG_RELOCATING) {
         w->pages_max = request_budget(b, BATCH_PAGES_MAX);
         w->relocation = w->pages_max > 0 ? &s->relocation : NULL;
-    } else if (should_throttle_truncate(s)) {
+    } else if (s->stage == DEFRAG_TRUNCATING && s->now_ms < s->writes_active_until_ms) {
         /* Every commit truncates. The budget decides only whether the next commit follows
          * immediately. */
         (void)request_budget(b, BOLT_TRUNCATE_STEP_BYTES / s->stats.page_size);
@@ -300,21 +301,28 @@ void online_defrag_run(struct defrag_work *w, struct bolt_tx *tx)
     }
 }
 
-/* Returns the pages that a commit released from pending, removed from the high-water mark, or
- * truncated. */
-static uint64_t reclaimed_pages(const struct bolt_stats *a, const struct bolt_stats *b)
+static uint64_t decrease(uint64_t before, uint64_t after)
 {
-    uint64_t pages = a->pending_pages > b->pending_pages ? a->pending_pages - b->pending_pages : 0;
-    pages += a->hwm > b->hwm ? a->hwm - b->hwm : 0;
-    ensure(b->page_size > 0);
-    return pages +
-           (a->file_bytes > b->file_bytes ? (a->file_bytes - b->file_bytes) / b->page_size : 0);
+    return before > after ? before - after : 0;
+}
+
+/* Returns the pages that a commit released from pending, removed from the high-water mark, or
+ * truncated. Truncation does not count while a client waits. */
+static uint64_t reclaimed_pages(const struct online_defrag *s, const struct bolt_stats *before)
+{
+    uint64_t pages = decrease(before->pending_pages, s->stats.pending_pages) +
+                     decrease(before->hwm, s->stats.hwm);
+    if (is_request_running(s) && !s->is_exclusive) {
+        return pages;
+    }
+    return pages + decrease(before->file_bytes, s->stats.file_bytes) / s->stats.page_size;
 }
 
 void online_defrag_on_commit(struct backend *b, const struct defrag_work *w)
 {
     struct online_defrag *s = &b->defrag;
     struct bolt_stats before = s->stats;
+    bool was_shrinking_fully = is_shrinking_fully(s);
     s->stats = w->stats;
     s->report.moved_bytes += w->moved * s->stats.page_size;
     s->report.last_moved_bytes += w->moved * s->stats.page_size;
@@ -324,10 +332,13 @@ void online_defrag_on_commit(struct backend *b, const struct defrag_work *w)
         s->stage = DEFRAG_RECLAIMING;
         s->idle_commits = 0;
     } else if (s->stage == DEFRAG_RECLAIMING) {
-        s->idle_commits += reclaimed_pages(&before, &s->stats) < IDLE_GAIN_PAGES;
+        s->idle_commits += reclaimed_pages(s, &before) < IDLE_GAIN_PAGES;
         if (s->idle_commits >= IDLE_COMMITS) {
             start_pass(s);
         }
+    }
+    if (was_shrinking_fully && !is_request_running(s)) {
+        s->stage = s->stats.file_bytes < before.file_bytes ? DEFRAG_TRUNCATING : DEFRAG_IDLE;
     }
 }
 
@@ -357,7 +368,7 @@ bool online_defrag_wants_batch(struct backend *b, uint64_t now_ms)
      * none. */
     bool may_be_free = s->stats.held_pages > 0 &&
                        s->now_ms >= s->last_batch_ms + s->window_ms / DEFRAG_WINDOW_SLOTS;
-    bool is_unpaced = is_request_running(s)
+    bool is_unpaced = is_shrinking_fully(s)
                           ? !s->is_throttled
                           : s->stage != DEFRAG_IDLE && rate_limiter_is_off(b->rate_limiter, now_ms);
     return is_unpaced || may_be_free || s->freelist_state == BOLT_FREELIST_SCAN_DONE ||

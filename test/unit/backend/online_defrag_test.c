@@ -269,7 +269,7 @@ static void an_automatic_run_does_not_pause_without_clients(void **state)
     expect_newest(f, 1, RECORDS);
 }
 
-/* Discarding blocks costs a disk as much as writing them. */
+/* Discarding blocks costs a disk as much as writing them. The request does not wait for it. */
 static void truncation_is_rate_limited(void **state)
 {
     struct fixture *f = *state;
@@ -279,16 +279,39 @@ static void truncation_is_rate_limited(void **state)
     rate_limiter_init(&f->limiter, RATE_BYTES);
     uint64_t number = backend_defrag_request(f->b, false), first = file_bytes(f);
     for (unsigned ticks = 0; backend_is_defragmenting(f->b); ticks++, f->now_ms += TICK_MS) {
+        assert_true(ticks < 100);
+        commit(f);
+    }
+    assert_int_equal(backend_defrag_result(f->b, number), 0);
+    assert_true(backend_size_bytes(f->b) <= first / 8);
+    assert_true(file_bytes(f) > first / 2);
+    for (unsigned ticks = 0; f->b->defrag.stage != DEFRAG_IDLE; ticks++, f->now_ms += TICK_MS) {
         uint64_t before = file_bytes(f);
         assert_true(ticks < 100);
         fill(f, RECORDS + 1 + ticks, 1); /* a client writes */
         move_all_that_is_due(f);
-        assert_true(!backend_is_defragmenting(f->b) || backend_due_ms(f->b) == f->now_ms + TICK_MS);
+        assert_true(f->b->defrag.stage == DEFRAG_IDLE ||
+                    backend_due_ms(f->b) == f->now_ms + TICK_MS);
         assert_true(file_bytes(f) + BYTES_PER_TICK + BOLT_TRUNCATE_STEP_BYTES >= before);
     }
-    assert_int_equal(backend_defrag_result(f->b, number), 0);
     assert_true(file_bytes(f) <= first / 4);
     expect_newest(f, 1, RECORDS);
+}
+
+static void reported_size_is_final_before_the_truncation(void **state)
+{
+    struct fixture *f = *state;
+    fill(f, 1, 5 * RECORDS);
+    remove_most(f, 1, 5 * RECORDS);
+    (void)backend_defrag_request(f->b, false);
+    for (; backend_is_defragmenting(f->b); f->now_ms += TICK_MS) {
+        commit(f);
+    }
+    uint64_t reported = backend_reported_size_bytes(f->b);
+    assert_true(file_bytes(f) > reported + (32 << 20));
+    idle(f, MINUTE_MS);
+    assert_int_equal(backend_reported_size_bytes(f->b), reported);
+    assert_true(file_bytes(f) < 3 * reported);
 }
 
 static void truncation_is_unthrottled_when_idle(void **state)
@@ -425,6 +448,7 @@ int main(void)
         TEST(truncation_is_rate_limited),
         TEST(an_automatic_run_does_not_pause_without_clients),
         TEST(truncation_is_unthrottled_when_idle),
+        TEST(reported_size_is_final_before_the_truncation),
         TEST(reader_keeps_its_snapshot),
         TEST(read_error_ends_only_the_defrag),
         TEST(bit_flips_are_repaired),
