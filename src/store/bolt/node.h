@@ -23,7 +23,9 @@
 #include "bolt/internal.h"
 #include "bolt/page.h"
 
-/* Returns the maximum size of a packed leaf, unless a single record is larger. */
+enum { PACKED_LEAF_FULL_PERCENT = 96 }; /* a fuller leaf is not worth a longer extent */
+
+/* Returns the usual maximum size of a packed leaf. Large records can exceed it (spill.c). */
 static inline size_t packed_leaf_bytes_max(size_t page_size)
 {
     enum { BYTES = 16 << 10 };

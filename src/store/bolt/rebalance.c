@@ -5,7 +5,8 @@
  * A compaction empties most pages of a file, and without merging many would hold a single record.
  * The tree is processed bottom-up. A child that lost elements is underfull if its size is <= page
  * size * fill / 2, or if it has at most 1 element (leaf) or 2 elements (branch). A leaf of a packed
- * bucket is underfull below 80 % of its extent. An underfull child merges with its left sibling, or
+ * bucket is underfull below 80 % of its extent, or below 96 % if its records are larger than a
+ * page. An underfull child merges with its left sibling, or
  * with its right sibling if it is the first. Spilling splits a result that is too large. A root
  * branch with one child is replaced by that child.
  *
@@ -17,12 +18,13 @@
 
 enum { UNDERFULL_PERCENT = 25, UNDERFULL_PACKED_PERCENT = 45, UNDERFULL_LEAF_PERCENT = 80 };
 
-/* A leaf above the maximum extent size is split anyway and needs no merge. */
 static bool is_packed_leaf_underfull(const struct bolt_node *n, size_t page_size)
 {
     size_t size = node_size(n, 0, n->count);
     size_t extent = (size + page_size - 1) / page_size * page_size;
-    return size <= packed_leaf_bytes_max(page_size) && size * 100 < extent * UNDERFULL_LEAF_PERCENT;
+    bool has_large_records = size > n->count * page_size;
+    return size * 100 <
+           extent * (has_large_records ? PACKED_LEAF_FULL_PERCENT : UNDERFULL_LEAF_PERCENT);
 }
 
 static bool is_underfull(const struct bolt_bucket *b, const struct bolt_node *n)

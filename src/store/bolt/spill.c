@@ -12,7 +12,8 @@
  * part takes at least 2 elements, grows up to page size * fill, and leaves at least 3. Leaves of a
  * packed bucket are the exception. Records of 1 to 3 KB leave a quarter of a single page empty at
  * any fill factor, so these leaves span several pages and are split where they are fullest. bbolt
- * reads any shape.
+ * reads any shape. A record of 8.3 KB alone would waste a third of its three pages, so up to four
+ * large records share a longer leaf, as they do in bbolt.
  *
  * Invariants:
  * - S1: An extent is written once, to pages that this tx allocated.
@@ -21,6 +22,7 @@
  * Nothing on disk has changed if spilling fails.
  */
 #include "base/array.h"
+#include "base/bytes.h"
 #include "bolt/node.h"
 #include "bolt/tree.h"
 
@@ -30,6 +32,9 @@ enum {
     INLINE_DIVISOR = 4,  /* a bucket is inlined up to a quarter of a page */
     FILL_PERCENT = 50,
     FILL_PACKED_PERCENT = 90, /* branches of a packed bucket */
+    /* Limits of a packed leaf that exceeds packed_leaf_bytes_max in order to fill its pages. */
+    LARGE_LEAF_COUNT_MAX = SPLIT_COUNT_MIN - 1,
+    LARGE_LEAF_BYTES_MAX = 112 << 10,
 };
 /* Offsets in an extent are 32 bits wide, so extents must stay well below 4 GiB, however few
  * elements they have. */
@@ -80,12 +85,13 @@ static bool fits_unsplit(const struct bolt_node *n, uint32_t lo, size_t page_siz
     return true;
 }
 
-/* Scores a split point by the extent's fill in per mille. Each 4 KiB of size costs 10 points, and
- * leaving no remainder earns 30. */
-static int64_t pack_score(size_t size, size_t extent, bool is_end)
+/* Scores a split point by the extent's fill in per mille. Each 4 KiB of size costs 10 points, up to
+ * the usual maximum, and leaving no remainder earns 30. */
+static int64_t pack_score(size_t size, size_t extent, size_t page_size, bool is_end)
 {
     ensure(size <= extent);
-    return (int64_t)(size * 1000 / extent) - (int64_t)(extent * 10 / 4096) + (is_end ? 30 : 0);
+    uint64_t cost = u64_min(extent, packed_leaf_bytes_max(page_size)) * 10 / 4096;
+    return (int64_t)(size * 1000 / extent) - (int64_t)cost + (is_end ? 30 : 0);
 }
 
 static uint32_t find_split_packed(const struct bolt_node *n, uint32_t lo, size_t page_size)
@@ -93,20 +99,21 @@ static uint32_t find_split_packed(const struct bolt_node *n, uint32_t lo, size_t
     size_t size = PAGE_HEADER_BYTES;
     size_t extent_max = packed_leaf_bytes_max(page_size);
     int64_t best = INT64_MIN;
+    bool is_full = false; /* at the best split point */
     uint32_t end = lo;
     for (uint32_t i = lo; i < n->count && i - lo < PAGE_COUNT_MAX; i++) {
         size += node_element_size(n, i);
         size_t extent = (size + page_size - 1) / page_size * page_size;
-        if (i == lo && extent > extent_max) {
-            extent_max = extent; /* small records may fill the last page of an oversized one */
-        }
-        if (extent > extent_max) {
+        bool may_grow = !is_full && i - lo < LARGE_LEAF_COUNT_MAX && extent <= LARGE_LEAF_BYTES_MAX;
+        if (extent > extent_max && i > lo && !may_grow) {
             break;
         }
-        int64_t score = pack_score(size, extent, i + 1 == n->count);
+        extent_max = u64_max(extent_max, extent); /* small records may fill the last page */
+        int64_t score = pack_score(size, extent, page_size, i + 1 == n->count);
         if (score >= best) {
             best = score;
             end = i + 1;
+            is_full = size * 100 >= extent * PACKED_LEAF_FULL_PERCENT;
         }
     }
     ensure(end > lo);

@@ -97,8 +97,86 @@ static void pages_are_full(void **state)
     }
 }
 
+/* ---- comparison with etcd ---- */
+
+enum { RECORDS = 240, LEN_MAX = 49200 };
+
+struct workload {
+    unsigned per_commit;
+    unsigned removed_percent; /* by one compaction at the end */
+};
+
+static struct bolt_bucket *records_of(struct bolt_tx *tx, bool is_packed)
+{
+    struct bolt_bucket *b = fixture_bucket(tx, "key", true);
+    if (is_packed) {
+        bolt_bucket_pack(b);
+    }
+    return b;
+}
+
+static uint64_t pages_after(const struct workload *w, uint32_t len, bool is_packed)
+{
+    static const uint8_t zeros[LEN_MAX];
+    struct sim_disk *d = sim_disk_create();
+    struct bolt_db *db = fixture_db(d, 0);
+    struct bolt_tx *tx = fixture_begin(db, true);
+    struct bolt_stats n;
+    struct prng rng;
+    char key[18];
+    for (unsigned i = 1; i <= RECORDS; i++) {
+        assert_int_equal(
+            bolt_bucket_put(records_of(tx, is_packed), key_of(i, key), slice_make(zeros, len)), 0);
+        if (i % w->per_commit == 0) {
+            assert_int_equal(bolt_tx_commit(tx), 0);
+            tx = fixture_begin(db, true);
+        }
+    }
+    prng_init(&rng, 7);
+    for (unsigned i = 1; i <= RECORDS; i++) {
+        if (prng_chance(&rng, w->removed_percent, 100)) {
+            assert_int_equal(bolt_bucket_delete_key(records_of(tx, is_packed), key_of(i, key)), 0);
+        }
+    }
+    assert_int_equal(bolt_tx_commit(tx), 0);
+    bolt_db_stats(db, &n);
+    bolt_db_close(db);
+    sim_disk_destroy(d);
+    return n.hwm - n.free_pages - n.pending_pages;
+}
+
+static void expect_as_small_as_in_etcd(uint32_t len)
+{
+    static const struct workload workloads[] = {{1, 0}, {40, 0}, {40, 20}, {40, 70}};
+    for (size_t i = 0; i < ARRAY_LEN(workloads); i++) {
+        uint64_t ours = pages_after(&workloads[i], len, true);
+        uint64_t etcd = pages_after(&workloads[i], len, false);
+        if (ours * 100 > etcd * 105) {
+            fail_msg("records of %u bytes, workload %zu: %u pages, but %u in etcd", len, i,
+                     (unsigned)ours, (unsigned)etcd);
+        }
+    }
+}
+
+/* From 1.2 KB per record, a bucket that is not packed has the same leaves as in etcd: two records
+ * after appends, and up to four after merges. */
+static void no_size_needs_more_space_than_in_etcd(void **state)
+{
+    (void)state;
+    /* Alone, these leave almost a page or half a page empty. */
+    static const uint32_t worst[] = {2000,  4100,  6100,  8300,  10000,  12300,
+                                     14200, 16400, 22400, 38800, LEN_MAX};
+    for (size_t i = 0; i < ARRAY_LEN(worst); i++) {
+        expect_as_small_as_in_etcd(worst[i]);
+    }
+    for (uint32_t len = 1200; len <= 12000; len += len / 8) {
+        expect_as_small_as_in_etcd(len);
+    }
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(pages_are_full)};
+    const struct CMUnitTest tests[] = {cmocka_unit_test(pages_are_full),
+                                       cmocka_unit_test(no_size_needs_more_space_than_in_etcd)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
