@@ -298,6 +298,12 @@ uint64_t mvcc_live_bytes(const struct mvcc_store *s)
     return 5000;
 }
 
+bool core_is_published(const struct core *c)
+{
+    (void)c;
+    return true;
+}
+
 bool core_is_at_quota(const struct core *c)
 {
     (void)c;
