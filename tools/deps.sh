@@ -23,7 +23,7 @@ packages() {
         echo "$(packages test) $(packages chaos) $(packages check) $(packages docs) git xz-utils zstd" \
             "chromium|chromium-browser nghttp2-client valgrind"
         ;;
-    nightly) echo "$(packages test-rest) $(packages dist) systemd" ;;
+    nightly) echo "$(packages test-rest) $(packages dist) systemd debian-archive-keyring" ;;
     release-check) echo "$(packages nightly) $(packages containers) debootstrap" ;;
     push) echo "python3 skopeo" ;;
     # The tests unpack containerd, runc and docker-registry, so that no service starts.
@@ -49,6 +49,7 @@ fedora_name() {
     case "$1" in
     chromium*) echo chromium ;;
     clang-format | clang-tidy) echo clang-tools-extra ;;
+    debian-archive-keyring) echo debian-keyring ;;
     iproute2) echo iproute ;;
     libc6-dev) echo glibc-devel ;;
     libclang-rt-dev) echo compiler-rt ;;
