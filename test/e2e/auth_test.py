@@ -146,7 +146,13 @@ def test_watch_permissions(t):
     assert w.read().created
     s.ctl(*ROOT, 'role', 'revoke-permission', 'r', 'a', 'b')
     s.ctl(*ROOT, 'put', 'a', 'seen')
-    assert ('seen' if BINARY else DENIED) in repr(w.read())
+    if BINARY:
+        assert 'seen' in repr(w.read())
+    else:
+        w.wait_end()
+        assert w.stream.status[0] == 14 and not w.stream.messages, w.stream.status
+        w.close()
+        w = WatchStream(s.client_port, headers=(('token', token),))
     w.create(b'a')
     assert w.read().canceled
     w.close()

@@ -92,7 +92,7 @@ def excluded_machines_return(r):
     for name in ('m2', 'm3'):
         r.at(name, 'systemctl start --no-block cairn')
     for name in ('m2', 'm3'):
-        until(f'{name} stops', lambda: run.expect(ID)[0] in r.at(name, 'systemctl show -P StatusText cairn')[0])
+        until(f'{name} stops', lambda: run.expect(ID)[0].strip() in r.at(name, 'systemctl show -P StatusText cairn')[0])
     for name in ('m2', 'm3'):
         assert f'The old data is in {DATA}/restore.old-' in r.at(name, run.expect(ID)[0])[0]
     assert r.member_names() == r.members and value(r) == 'old'
