@@ -240,6 +240,9 @@ def test_a_member_turns_clients_away_until_its_first_leader(t):
     with socket.create_connection(('127.0.0.1', m.client_port), HANG_S) as library:  # waits for SETTINGS, as gRPC does
         library.sendall(b'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0')
         assert library.recv(9) == b''
+    for path, body in (('auth/authenticate', b'{"name": "root"}'), ('cluster/member/list', b'{"linearizable": true}')):
+        status, text = m.get(f'/v3/{path}', method='POST', body=body)  # Cairn's client retries this error elsewhere
+        assert status == 503 and 'has not reached a leader' in text, text
     other.start()
     m.ctl('put', 'k', 'new')
     Client(m.client_port).put(b'k', b'newer')

@@ -222,10 +222,10 @@ class Server:
         self.process.wait(HANG_S)
         return self.process.returncode
 
-    def get(self, path, timeout=HANG_S, method='GET'):
+    def get(self, path, timeout=HANG_S, method='GET', body=None):
         """Sends an HTTP request to the client port. Returns (status, body)."""
         try:
-            req = urllib.request.Request(self.url + path, method=method)
+            req = urllib.request.Request(self.url + path, body, method=method)
             with urllib.request.urlopen(req, timeout=timeout) as r:
                 return r.status, r.read().decode()
         except urllib.error.HTTPError as e:

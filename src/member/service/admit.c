@@ -62,9 +62,17 @@ static bool is_allowed_when_fenced(const struct grpc_method *m)
            strcmp(m->service, "grpc.health.v1.Health") == 0;
 }
 
-/* etcd serves nothing until its first leader. The data may be old, or even undone by a restore. */
-static bool is_allowed_when_starting(const struct grpc_method *m)
+/* etcd serves nothing until its first leader. The data may be old, or even undone by a restore.
+ * A call that needs a leader must not wait here, because another member may have one. */
+static bool is_allowed_when_starting(const struct grpc_method *m, struct slice msg)
 {
+    if (is_method(m, "etcdserverpb.Auth", "Authenticate")) {
+        return false;
+    }
+    if (is_method(m, "etcdserverpb.Cluster", "MemberList")) {
+        uint64_t is_linearizable;
+        return service_varint_field(msg, 1, &is_linearizable) == 0 && is_linearizable == 0;
+    }
     return is_allowed_when_fenced(m) || is_method(m, "etcdserverpb.Maintenance", "HashKV") ||
            strcmp(m->service, TOP_SERVICE) == 0;
 }
@@ -96,7 +104,8 @@ bool service_admit(void *arg, struct grpc_call *call, struct slice msg)
     }
     if (s->fence_err != 0 && !is_allowed_when_fenced(grpc_call_method(call))) {
         err = s->fence_err;
-    } else if (!core_is_published(s->core) && !is_allowed_when_starting(grpc_call_method(call))) {
+    } else if (s->fence_err == 0 && !core_is_published(s->core) &&
+               !is_allowed_when_starting(grpc_call_method(call), msg)) {
         err = ERR_RPC_STARTING;
     } else if (semver_is_none(core_cluster_version(s->core))) {
         err = ERR_RPC_NOT_CAPABLE;
