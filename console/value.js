@@ -73,8 +73,11 @@ export function valueBox(bytes, note, previous) {
     ...(previous && { Changes: async () => decode(bytes, await previous()) }),
   };
   const box = el('pre', { class: 'value', tabindex: 0, 'aria-label': 'Value' });
+  let selected;
   const show = async (name) => {
+    selected = name;
     const text = await Promise.resolve(views[name]()).catch((e) => e.message);
+    if (selected !== name) return; // another view was chosen while the server decoded this one
     const more = text.length > SHOWN_MAX && el('button', {
       type: 'button', onclick: () => box.replaceChildren(text),
     }, `Show all ${count(text.length)} characters`);
