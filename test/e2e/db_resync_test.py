@@ -168,6 +168,9 @@ def test_the_only_member_names_the_restore_command(t):
     s.data_dir.rename(t.dir / 'corrupt')
     program, *args = shlex.split(advice.split('`')[1])
     t.run([str(t.bin(program)), *args])
+    peer_url = f'http://127.0.0.1:{s.peer_port}'
+    t.run([str(t.bin('cairnutl')), 'snapshot', 'restore', 'point.db', '--name=m1', f'--data-dir={s.data_dir}', f'--initial-cluster=m1={peer_url}',
+           f'--initial-advertise-peer-urls={peer_url}', '--initial-cluster-token=new', '--bump-revision=1000000000', '--mark-compacted'])
     assert s.start().ctl('get', 'k')[0] == 'k\nv\n'
 
 

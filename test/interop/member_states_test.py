@@ -43,6 +43,8 @@ EXPLAINED = {
     r'.*: etcd_server_(slow_|heartbeat_send_failures).*': 'They depend on the load of the machine.',
     r'(learner|after|near|above).*: etcd_server_proposals_failed_total of the follower|learner: etcd_server_request_duration.*':
         "etcd also counts a member's own requests, such as the publication of its URLs.",
+    r'above the quota: (put|all endpoints|alarms|etcd_debugging_server_alarms.*)':
+        'Within the reserve, existing keys can be updated, so that Kubernetes can compact. The alarm would forbid that.',
 }
 
 
