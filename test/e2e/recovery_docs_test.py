@@ -81,7 +81,7 @@ def diagnosis(r):
 
 
 def undelete(r):
-    preview, apply, find, preview_prefix, apply_prefix, changes, sizes, history, preview_key, apply_key = r.blocks(UNDELETE, 12)[:10]
+    preview, apply, find, preview_prefix, apply_prefix, changes, sizes, history, preview_key, apply_key = r.blocks(UNDELETE, 10)
     r.admin('for name in a b c; do cairnctl put /registry/secrets/prod/$name old; done')
     r.admin('cairnctl put /registry/secrets/prod/a new')
     before = contents(r)
