@@ -174,5 +174,5 @@ def test_bad_input(t):
         assert rc != 0 and text in err, (args, out, err, rc)
         assert not (t.dir / 'backup-mount.tmp').exists(), args
     log = run_backup(t, 'log', 'a', url)[0]
-    assert re.search(r'put +\S+ +revision \d+, version 1, 1 bytes', log) and 'since the oldest base backup' in log, log
+    assert re.search(r'put +\S+ +revision \d+, version 1, 1 bytes', log) and 'where the change log begins' in log, log
     assert run_backup(t, 'log', ok=False)[2] != 0

@@ -15,7 +15,7 @@ from cairn_test import HANG_S, free_port, until
 
 SUMMARY = re.compile(r'(\d+) to add, (\d+) to revert, (\d+) unchanged')
 
-# A file repository's clock is the modification time of its files. This library advances it by 10 minutes.
+# A file repository's clock is the modification time of its files. This library advances it by SECONDS.
 LATER_FILES = '''
 #define _GNU_SOURCE
 #include <fcntl.h>
@@ -23,10 +23,17 @@ LATER_FILES = '''
 int lstat64(const char *path, struct stat64 *st)
 {
     int rv = fstatat64(AT_FDCWD, path, st, AT_SYMLINK_NOFOLLOW);
-    st->st_mtim.tv_sec += 600;
+    st->st_mtim.tv_sec += SECONDS;
     return rv;
 }
 '''
+
+
+def restart_later(t, s, seconds):
+    s.stop()
+    t.run(['cc', '-shared', '-fPIC', f'-DSECONDS={seconds}', '-o', 'later.so', '-x', 'c', '-'], input=LATER_FILES)
+    s.env = {'LD_PRELOAD': str(t.dir / 'later.so'), 'ASAN_OPTIONS': 'verify_asan_link_order=0'}
+    s.start()
 
 
 def put(s, key, value):
@@ -193,10 +200,7 @@ def test_earlier_deletion_under_a_prefix_stays_deleted(t):
     s, url = start_with_backup(t)
     put_many(s, ((f'/p/{name}', 'v') for name in 'abc'))
     wait_for_revision(t, url, s.json('del', '/p/a')['header']['revision'])
-    s.stop()
-    t.run(['cc', '-shared', '-fPIC', '-o', 'later.so', '-x', 'c', '-'], input=LATER_FILES)
-    s.env = {'LD_PRELOAD': str(t.dir / 'later.so'), 'ASAN_OPTIONS': 'verify_asan_link_order=0'}
-    s.start()
+    restart_later(t, s, 600)
     before = state(s)
     s.ctl('del', '/p/', '--prefix')
     s.ctl('backup', 'undelete', '--before-delete', '/p/', '--apply')  # waits for the upload by itself
@@ -206,6 +210,32 @@ def test_earlier_deletion_under_a_prefix_stays_deleted(t):
     s.start().ctl('del', '/p/b')
     _, err, rc = s.ctl('backup', 'undelete', url, '--before-delete', '/p/', '--apply', ok=False)
     assert rc == 1 and 'the newest deletion may be missing' in err, err
+
+
+def test_a_deletion_before_the_change_log_names_the_base_backups(t):
+    s, url = start_with_backup(t)
+    ns = '/registry/namespaces/prod'
+
+    def base_backup(day, revision):
+        restart_later(t, s, day * 25 * 3600)
+        until('there is a new base backup', lambda: list(t.dir.glob(f'store/*/image/{revision:019}-*/0*.zst')))
+        return revision
+
+    put(s, ns, kube_object('prod'))
+    held = base_backup(1, put(s, '/registry/pods/prod/p', kube_object('p')))
+    before = state(s)
+    start = base_backup(2, s.json('del', '/registry/', '--prefix')['header']['revision'])
+    wait_for_revision(t, url, put(s, 'later', '1'))
+    for segment in t.dir.glob('store/*/log/0*'):  # as retention does
+        if int(segment.name.split('-')[1]) < start:
+            segment.unlink()
+    for args in (('log', ns), ('log', ns, '--diff'), ('undelete', '--before-delete', ns),
+                 ('undelete', '--before-delete', '/registry/'), ('undelete', '--namespace=prod')):
+        out, err, rc = s.ctl('backup', *args, url, ok=False)
+        assert (rc == 0) == (args[0] == 'log') and f'since revision {start} (' in out + err, (out, err)
+        assert re.findall(r'--to (\d+)', out + err)[0] == str(held), (out, err)
+    s.ctl('backup', 'undelete', url, '--namespace=prod', '--to', str(held), '--apply')
+    assert state(s, '/') == before
 
 
 def test_overwrite_keeps_new_and_leased_keys(t):

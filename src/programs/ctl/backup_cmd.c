@@ -259,6 +259,40 @@ int backup_cmd_log_query(struct cli_ctx *ctx, struct backup_key_query *out, stru
     return 0;
 }
 
+int backup_cmd_key_history(struct backup_cmd *c, const struct backup_key_query *query,
+                           int (*callback)(void *arg, const struct backup_key_version *v),
+                           void *arg)
+{
+    int err = backup_cmd_choose_timeline(c);
+    if (err != 0) {
+        return err;
+    }
+    return backup_key_history(&c->fetch, c->timelines[c->chosen].timeline, query, callback, arg,
+                              &c->log_start, c->error);
+}
+
+void backup_cmd_describe_log_start(const struct backup_cmd *c, struct buf *out)
+{
+    if (c->log_start.revision == 0) {
+        buf_append_cstr(out, "in any recovery point: this timeline has no complete base backup");
+        return;
+    }
+    buf_append_cstr(out, "since ");
+    backup_point_describe(out, c->log_start.revision, c->log_start.time_s);
+    buf_append_cstr(out, ", where the change log begins");
+}
+
+void backup_cmd_describe_older_bases(const struct backup_cmd *c, struct buf *out)
+{
+    for (size_t i = 0; i < c->log_start.older_count; i++) {
+        char time[BACKUP_RFC3339_BYTES];
+        backup_time_rfc3339(c->log_start.older[i].time_s, time);
+        buf_printf(out, "  --to %" PRId64 "  base backup of %s\n", c->log_start.older[i].revision,
+                   time);
+    }
+    buf_append_cstr(out, "`cairnctl backup ls` lists all base backups");
+}
+
 void backup_cmd_log_end(struct backup_cmd *c, const struct backup_key_query *query, int64_t count)
 {
     const struct backup_timeline_info *chosen = &c->timelines[c->chosen];
@@ -266,9 +300,18 @@ void backup_cmd_log_end(struct backup_cmd *c, const struct backup_key_query *que
         buf_append_cstr(c->out, "to see earlier changes, raise --limit\n");
         return;
     }
-    buf_printf(c->out, "no %s%s this %s since the oldest base backup\n", count > 0 ? "other " : "",
+    buf_printf(c->out, "no %s%s this %s ", count > 0 ? "other " : "",
                cli_bool(c->ctx, "deletions") ? "deletions of" : "changes to",
                query->is_prefix ? "prefix" : "key");
+    backup_cmd_describe_log_start(c, c->out);
+    buf_append_byte(c->out, '\n');
+    if (c->log_start.older_count > 0) {
+        buf_append_cstr(
+            c->out,
+            "base backups hold earlier states; pass one to `backup undelete` or `backup serve`:\n");
+        backup_cmd_describe_older_bases(c, c->out);
+        buf_append_byte(c->out, '\n');
+    }
     if (count == 0 && !query->is_prefix) {
         buf_append_cstr(c->out, "to search all keys that start with this text, add --prefix\n");
     }

@@ -47,7 +47,8 @@ struct backup_cmd {
     struct backup_fetch fetch;
     struct backup_timeline_info *timelines;
     size_t timeline_count;
-    size_t chosen; /* index of the timeline that is read */
+    size_t chosen;                     /* index of the timeline that is read */
+    struct backup_log_start log_start; /* set by backup_cmd_key_history */
     /* Private. */
     struct cms_key *key;
     uint64_t progress_log_ms;
@@ -83,6 +84,15 @@ struct backup_key_query backup_cmd_key_query(struct slice key, bool is_prefix);
 /* Reads the arguments of `backup log`. Returns ERR_INVALID, with the reason in `error`. */
 MUST_USE int backup_cmd_log_query(struct cli_ctx *ctx, struct backup_key_query *out,
                                   struct buf *error);
+/* Calls backup_key_history on the timeline that --timeline selects, and sets c->chosen and
+ * c->log_start. Errors: those of choosing the timeline and of that function. */
+MUST_USE int backup_cmd_key_history(struct backup_cmd *c, const struct backup_key_query *query,
+                                    int (*callback)(void *arg, const struct backup_key_version *v),
+                                    void *arg);
+/* Appends "since revision 7 (2026-12-19T22:44:03Z), where the change log begins". */
+void backup_cmd_describe_log_start(const struct backup_cmd *c, struct buf *out);
+/* Appends a --to line for each of c->log_start.older, and how to list more, without a last newline. */
+void backup_cmd_describe_older_bases(const struct backup_cmd *c, struct buf *out);
 /* Prints the last lines of `backup log`, after `count` changes: how to see more. */
 void backup_cmd_log_end(struct backup_cmd *c, const struct backup_key_query *query, int64_t count);
 

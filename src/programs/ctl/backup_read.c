@@ -214,10 +214,10 @@ int ctl_run_backup_log(struct cli_ctx *ctx)
         return CLI_RC_BAD_ARGS;
     }
     int err = cmd_open(&l.c, ctx, 1);
-    err = err != 0 ? err : backup_cmd_choose_timeline(&l.c);
-    err = err != 0 ? err
-                   : backup_key_history(&l.c.fetch, l.c.timelines[l.c.chosen].timeline, &l.query,
-                                        on_version, &l, l.c.error);
+    if (err != 0) {
+        return backup_cmd_close(&l.c, err);
+    }
+    err = backup_cmd_key_history(&l.c, &l.query, on_version, &l);
     end_deletion_line(&l);
     if (err == 0 || err == LIMIT_REACHED) {
         backup_cmd_log_end(&l.c, &l.query, l.lines);

@@ -187,11 +187,13 @@ int ctl_backup_diff(struct ctl *c)
         return CLI_RC_BAD_ARGS;
     }
     int err = backup_cmd_open(&b, 1);
-    err = err != 0 ? err : backup_cmd_choose_timeline(&b);
-    err = err != 0 ? err
-                   : backup_key_history(&b.fetch, b.timelines[b.chosen].timeline, &query,
-                                        on_version, &l, b.error);
-    err = err == 0 && l.printed < l.count ? old_values_read(&l, &b) : err;
+    if (err != 0) {
+        return backup_cmd_close(&b, err);
+    }
+    err = backup_cmd_key_history(&b, &query, on_version, &l);
+    if (err == 0 && l.printed < l.count) {
+        err = old_values_read(&l, &b);
+    }
     if (err == 0 || err == SCAN_DONE) {
         backup_cmd_log_end(&b, &query, (int64_t)l.count);
     }

@@ -64,17 +64,33 @@ static int on_version(void *arg, const struct backup_key_version *v)
     return v->rev.is_tombstone ? FOUND : 0;
 }
 
+/* The older base backups are named, not searched: a mistyped key would download all of them. */
 static int fail_not_deleted(struct backup_cmd *b, struct backup_key_query query)
 {
+    const struct backup_timeline_info *chosen = &b->timelines[b->chosen];
+    bool is_namespace = !cli_is_changed(b->ctx, "before-delete");
     buf_append_cstr(b->error, query.is_prefix ? "the prefix " : "the key ");
     gocompat_quote(b->error, query.key);
-    buf_append_cstr(
-        b->error,
-        " was not deleted in the period that this timeline covers. Check the name. Or run "
-        "`cairnctl backup wait`, and check it with `cairnctl backup log`");
-    buf_append_cstr(b->error, query.is_prefix || !cli_is_changed(b->ctx, "before-delete")
-                                  ? ""
-                                  : ". If it is a prefix, pass it to --prefix as well");
+    buf_append_cstr(b->error, " was not deleted ");
+    backup_cmd_describe_log_start(b, b->error);
+    buf_append_cstr(b->error, ". Check the name");
+    if (!query.is_prefix && !is_namespace) {
+        buf_append_cstr(b->error, ". If it is a prefix, pass it to --prefix as well");
+    }
+    if (chosen->has_origin && chosen->origin.parent.number != 0) {
+        buf_printf(b->error, ". To search the previous timeline, add --timeline %" PRIu32,
+                   chosen->origin.parent.number);
+    }
+    if (b->log_start.older_count > 0) {
+        buf_printf(
+            b->error,
+            ".\nIf it was deleted earlier, a base backup may hold it. %s the newest of these that "
+            "precedes the deletion:\n",
+            is_namespace
+                ? "Add"
+                : "Select the keys with --prefix or --match, and replace --before-delete with");
+        backup_cmd_describe_older_bases(b, b->error);
+    }
     return ERR_NOT_FOUND;
 }
 
@@ -83,8 +99,7 @@ static int find_deletion(struct ctl_recovery_point *s, struct backup_cmd *b, str
     struct backup_key_version v;
     char time[BACKUP_RFC3339_BYTES];
     const struct backup_key_query query = {.key = key};
-    int err = backup_key_history(&b->fetch, b->timelines[b->chosen].timeline, &query, on_version,
-                                 &v, b->error);
+    int err = backup_cmd_key_history(b, &query, on_version, &v);
     if (err == 0) {
         return fail_not_deleted(b, query);
     }
@@ -143,8 +158,7 @@ static int open_revision(struct ctl_recovery_point *s, struct backup_cmd *b)
 
 static int open_before_delete(struct ctl_recovery_point *s, struct backup_cmd *b, struct slice key)
 {
-    int err = backup_cmd_choose_timeline(b);
-    err = err != 0 ? err : find_deletion(s, b, key);
+    int err = find_deletion(s, b, key);
     b->fetch.has_history = true;
     while (err == 0) {
         err = open_revision(s, b);
@@ -221,10 +235,7 @@ static int open_before_prefix_delete(struct ctl_recovery_point *s, struct backup
 {
     struct series d = {.query = query};
     char time[BACKUP_RFC3339_BYTES];
-    int err = backup_cmd_choose_timeline(b);
-    err = err != 0 ? err
-                   : backup_key_history(&b->fetch, b->timelines[b->chosen].timeline, &d.query,
-                                        on_prefix_version, &d, b->error);
+    int err = backup_cmd_key_history(b, &d.query, on_prefix_version, &d);
     if (err != 0 && err != FOUND) {
         return err;
     }

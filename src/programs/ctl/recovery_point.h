@@ -34,7 +34,7 @@ struct ctl_recovery_point {
 
 /* Restores and opens the point, using the temporary directory `dir`. `b` must be open, and its
  * event loop is run. An empty `deleted.key` selects the point of --to. On failure, returns ERR_* with
- * the text in the error buffer of `b`. With a key, ERR_NOT_FOUND can mean that it was never deleted,
+ * the text in the error buffer of `b`. With a key, ERR_NOT_FOUND can mean that the log has no deletion,
  * ERR_UNSUPPORTED means that Kubernetes encrypts its value, and ERR_INVALID that a prefix has
  * several deletions to choose from. */
 MUST_USE int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b,

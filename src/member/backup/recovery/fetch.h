@@ -130,14 +130,26 @@ struct backup_key_version {
     struct slice record;    /* an encoded KeyValue */
 };
 
-/* Calls `callback` for each version of the selected keys since the first base backup, newest first.
+enum { BACKUP_OLDER_BASES_MAX = 10 };
+
+/* How far back the change log reaches. Retention keeps base backups for much longer. */
+struct backup_log_start {
+    int64_t revision; /* the change log has every change after this one */
+    int64_t time_s;
+    /* The nearest base backups below `revision`, newest first, one per revision. */
+    struct backup_base older[BACKUP_OLDER_BASES_MAX];
+    size_t older_count;
+};
+
+/* Calls `callback` for each version of the selected keys in the change log, newest first.
  * The version is valid only during the callback. A nonzero result stops the scan and is returned.
+ * *out_start is valid if the result is 0 and query->since_s is 0.
  * Errors: ERR_NOT_FOUND at a gap in the change log, ERR_CORRUPT, ERR_ACCESS or ERR_VERSION as in
  * backup_fetch_point, or the repository's, with the reason in `error`. */
 MUST_USE int backup_key_history(struct backup_fetch *f, struct backup_timeline timeline,
                                 const struct backup_key_query *query,
                                 int (*callback)(void *arg, const struct backup_key_version *v),
-                                void *arg, struct buf *error);
+                                void *arg, struct backup_log_start *out_start, struct buf *error);
 
 /* ---- verification ---- */
 

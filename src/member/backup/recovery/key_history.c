@@ -4,7 +4,7 @@
  *
  * A user who asks when a key was deleted usually needs only the last hour of a week of log.
  * Segments are therefore read backward from the end, one base backup interval at a time, until the
- * caller stops. A revision that overlapping segments share is reported once.
+ * caller stops or the change log ends. A revision that overlapping segments share is reported once.
  *
  * Thread: as in backup/recovery/fetch.h; the call blocks.
  * See test/e2e/backup_undo_test.py.
@@ -27,7 +27,8 @@ struct history_scan {
     void *arg;
     struct buf *error;
     int64_t below; /* revisions from here on have been reported */
-    bool is_done;  /* the remaining segments are older than query->since_s */
+    bool is_done;  /* the remaining segments are older than query->since_s, or there are none */
+    struct backup_log_start *start;
     /* Versions in the current segment. */
     struct arena arena;
     struct backup_key_version *versions;
@@ -104,6 +105,10 @@ static int segment_report(struct history_scan *l, const struct backup_list *list
         err = l->callback(l->arg, v);
     }
     l->below = segment->from < l->below ? segment->from + 1 : l->below;
+    if (err == 0 && segment->from < l->start->revision) {
+        l->start->revision = segment->from;
+        l->start->time_s = time_of(header, segment->from, segment->time_s);
+    }
     mem_free(header);
     return err;
 }
@@ -118,33 +123,71 @@ static int gap_report(struct history_scan *l, const struct backup_segment *befor
     return ERR_NOT_FOUND;
 }
 
-/* Reports the segments after the base backup that `t` selects. *out_base is that base backup; its
- * revision is 0 if there is none. */
-static int interval_report(struct history_scan *l, struct backup_target t,
-                           struct backup_base *out_base)
+static int segments_report(struct history_scan *l, const struct backup_list *list)
+{
+    for (size_t i = list->segment_count; i > 0; i--) {
+        const struct backup_segment *segment = &list->segments[i - 1];
+        if (segment->time_s < l->query->since_s) {
+            l->is_done = true;
+            return 0;
+        }
+        if (segment->from == segment->to || segment->from + 1 >= l->below) {
+            continue;
+        }
+        if (segment->to + 1 < l->below && l->below != INT64_MAX) {
+            return gap_report(l, segment);
+        }
+        int err = segment_report(l, list, segment);
+        if (err != 0) {
+            return err;
+        }
+        if (l->f->on_progress != NULL) {
+            l->f->on_progress(l->f->arg, list->segment_count - i + 1, list->segment_count);
+        }
+    }
+    return 0;
+}
+
+static void older_bases_collect(struct backup_log_start *start, const struct backup_list *list)
+{
+    int64_t below = start->revision;
+    start->older_count = 0;
+    for (size_t i = list->base_count; i > 0 && start->older_count < BACKUP_OLDER_BASES_MAX; i--) {
+        const struct backup_listed_base *base = &list->bases[i - 1];
+        if (base->name.revision == start->revision) {
+            start->time_s = base->name.time_s; /* nothing changed since then */
+        } else if (base->name.revision < below && backup_is_usable(base)) {
+            start->older[start->older_count++] = base->name;
+            below = base->name.revision;
+        }
+    }
+}
+
+/* Reports the segments after the base backup that *t selects, and moves *t to the interval before. */
+static int interval_report(struct history_scan *l, struct backup_target *t)
 {
     struct backup_list list;
-    int err = backup_fetch_list(l->f, l->timeline, t, &list, l->error);
+    int err = backup_fetch_list(l->f, l->timeline, *t, &list, l->error);
     if (err != 0) {
         return err;
     }
-    const struct backup_listed_base *base = backup_list_base(&list, t);
-    *out_base = base == NULL ? (struct backup_base){.revision = 0} : base->name;
-    for (size_t i = base == NULL ? 0 : list.segment_count; err == 0 && i > 0; i--) {
-        const struct backup_segment *segment = &list.segments[i - 1];
-        if (segment->time_s < l->query->since_s) {
-            l->is_done = true;
-            break;
-        }
-        if (segment->from < segment->to && segment->from + 1 < l->below) {
-            err = segment->to + 1 < l->below && l->below != INT64_MAX
-                      ? gap_report(l, segment)
-                      : segment_report(l, &list, segment);
-        }
-        if (err == 0 && l->f->on_progress != NULL) {
-            l->f->on_progress(l->f->arg, list.segment_count - i + 1, list.segment_count);
-        }
+    const struct backup_listed_base *base = backup_list_base(&list, *t);
+    if (base == NULL) {
+        l->is_done = true;
+        goto out;
     }
+    const int64_t revision = base->name.revision;
+    if (t->kind == BACKUP_LATEST) {
+        l->start->revision = revision;
+    }
+    err = segments_report(l, &list);
+    older_bases_collect(l->start, &list);
+    /* The change log does not reach this base backup, or there is no older one. */
+    l->is_done |= l->start->revision > revision || list.bases[0].name.revision == revision;
+    /* An idle cluster has many base backups of one revision. Without a time, all are skipped. */
+    *t = (struct backup_target){
+        .kind = BACKUP_TO_REVISION, .at = revision, .before_base.revision = revision};
+out:
     backup_list_deinit(&list);
     return err;
 }
@@ -152,7 +195,7 @@ static int interval_report(struct history_scan *l, struct backup_target t,
 int backup_key_history(struct backup_fetch *f, struct backup_timeline timeline,
                        const struct backup_key_query *query,
                        int (*callback)(void *arg, const struct backup_key_version *v), void *arg,
-                       struct buf *error)
+                       struct backup_log_start *out_start, struct buf *error)
 {
     struct history_scan l = {.f = f,
                              .timeline = timeline,
@@ -160,16 +203,14 @@ int backup_key_history(struct backup_fetch *f, struct backup_timeline timeline,
                              .callback = callback,
                              .arg = arg,
                              .error = error,
+                             .start = out_start,
                              .below = INT64_MAX};
     struct backup_target t = {.kind = BACKUP_LATEST};
-    struct backup_base base;
+    *out_start = (struct backup_log_start){0};
     arena_init(&l.arena, 0);
     int err = backup_fetch_timeline_id(f, timeline, &l.timeline_id, error);
-    err = err != 0 ? err : interval_report(&l, t, &base);
-    while (err == 0 && !l.is_done && base.revision > 0) {
-        t = (struct backup_target){
-            .kind = BACKUP_TO_REVISION, .at = base.revision, .before_base = base};
-        err = interval_report(&l, t, &base);
+    while (err == 0 && !l.is_done) {
+        err = interval_report(&l, &t);
     }
     arena_deinit(&l.arena);
     mem_free(l.versions);
