@@ -176,8 +176,7 @@ static void check_base_backups(struct checker *e, struct backup_timeline timelin
 {
     struct backup_list l;
     struct buf error = BUF_INIT;
-    const struct backup_target latest = {.kind = BACKUP_LATEST};
-    int err = backup_fetch_list(&e->f, timeline, latest, &l, &error);
+    int err = backup_fetch_list_bases(&e->f, timeline, &l, &error);
     ensure(err == 0);
     e->f.is_verifying = true;
     for (size_t i = l.base_count, n = 0; i > 0 && n < BASE_BACKUPS && !e->r->is_failed; i--) {

@@ -650,6 +650,7 @@ static const struct env_disk_ops disk_ops = {
     .rmdir = disk_rmdir,
     .stat = disk_stat,
     .list = disk_list,
+    .scan = disk_list,
     .sync_dir = disk_sync_dir,
     .free_space = disk_free_bytes,
     .append_error = disk_append_error,

@@ -352,6 +352,7 @@ static const struct env_disk_ops DISK_OPS = {
     .rmdir = disk_unlink,
     .stat = disk_stat,
     .list = disk_list,
+    .scan = disk_list,
     .sync_dir = disk_sync_dir,
     .append_error = disk_append_error,
 };

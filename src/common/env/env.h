@@ -156,6 +156,9 @@ struct env_disk_ops {
      * listing and is returned. */
     int (*list)(struct env_disk *d, const char *path, int (*on_name)(void *arg, const char *name),
                 void *arg);
+    /* The same in any order and with constant memory, for very large directories. */
+    int (*scan)(struct env_disk *d, const char *path, int (*on_name)(void *arg, const char *name),
+                void *arg);
     int (*sync_dir)(struct env_disk *d, const char *path);
     /* Gives `path` the group and the group permissions of the directory `like`, and no access for
      * others. If the group cannot be set, it gets no group permissions either. A file that root

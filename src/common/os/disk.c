@@ -461,10 +461,12 @@ struct name_list {
     size_t cap;
 };
 
-static void name_list_add(struct name_list *l, const char *name)
+static int name_list_add(void *arg, const char *name)
 {
+    struct name_list *l = arg;
     ARRAY_RESERVE(l->items, l->len, l->cap, 16);
     l->items[l->len++] = mem_strdup(name);
+    return 0;
 }
 
 static void name_list_free(struct name_list *l)
@@ -480,14 +482,16 @@ static int name_compare(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static int names_read(const char *path, struct name_list *out)
+static int disk_scan(struct env_disk *d, const char *path,
+                     int (*on_name)(void *arg, const char *name), void *arg)
 {
+    (void)d;
     DIR *dir = opendir(path);
     if (dir == NULL) {
         return os_fail_path(path);
     }
     int err = 0;
-    for (;;) {
+    while (err == 0) {
         errno = 0;
         const struct dirent *e = readdir(dir);
         if (e == NULL) {
@@ -495,7 +499,7 @@ static int names_read(const char *path, struct name_list *out)
             break;
         }
         if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0) {
-            name_list_add(out, e->d_name);
+            err = on_name(arg, e->d_name);
         }
     }
     (void)closedir(dir);
@@ -505,9 +509,8 @@ static int names_read(const char *path, struct name_list *out)
 static int disk_list(struct env_disk *d, const char *path,
                      int (*on_name)(void *arg, const char *name), void *arg)
 {
-    (void)d;
     struct name_list names = {NULL, 0, 0};
-    int err = names_read(path, &names);
+    int err = disk_scan(d, path, name_list_add, &names);
     if (err == 0 && names.len > 1) {
         qsort(names.items, names.len, sizeof(names.items[0]), name_compare);
     }
@@ -610,6 +613,7 @@ static const struct env_disk_ops disk_ops = {
     .rmdir = disk_rmdir,
     .stat = disk_stat,
     .list = disk_list,
+    .scan = disk_scan,
     .sync_dir = disk_sync_dir,
     .inherit_group = disk_inherit_group,
     .free_space = disk_free_space,

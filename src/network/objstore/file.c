@@ -154,6 +154,8 @@ static void file_list(struct objstore *o, const char *parent, const char *after,
     struct file_job *j = job_create(store_of(o), parent);
     (void)snprintf(j->task.after, sizeof(j->task.after), "%s", after == NULL ? "" : after);
     j->task.dirs_only = dirs_only;
+    j->task.result.read_ahead = c->read_ahead;
+    c->read_ahead = BUF_INIT;
     j->task.removes_stale_temps = store_of(o)->has_put;
     job_submit(j, file_task_list, c);
 }

@@ -31,6 +31,7 @@ static void entries_clear(struct objstore_call *c)
         mem_free(c->entries[i].name);
     }
     mem_free(c->entries);
+    buf_deinit(&c->read_ahead);
     c->entries = NULL;
     c->count = 0;
     c->has_more = false;
@@ -87,6 +88,8 @@ void objstore_result_move(struct objstore_call *c, struct objstore_call *from)
     c->entries = from->entries;
     c->count = from->count;
     c->has_more = from->has_more;
+    c->read_ahead = from->read_ahead;
+    from->read_ahead = BUF_INIT;
     from->bytes = NULL;
     from->entries = NULL;
     from->count = 0;
@@ -150,7 +153,15 @@ void objstore_list(struct objstore *o, const char *parent, const char *after, bo
                    struct objstore_call *c)
 {
     ensure(parent[0] == '\0' || objstore_name_is_valid(parent));
+    bool is_next_page =
+        c->has_more && after != NULL && strcmp(after, c->entries[c->count - 1].name) == 0;
+    struct buf read_ahead = BUF_INIT;
+    if (is_next_page) {
+        read_ahead = c->read_ahead;
+        c->read_ahead = BUF_INIT;
+    }
     call_begin(c);
+    c->read_ahead = read_ahead;
     o->ops->list(o, parent, after, dirs_only, c);
 }
 

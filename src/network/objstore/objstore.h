@@ -36,6 +36,7 @@
 #ifndef OBJSTORE_OBJSTORE_H
 #define OBJSTORE_OBJSTORE_H
 
+#include "base/buf.h"
 #include "base/limits.h"
 #include "base/rcbuf.h"
 #include "env/env.h"
@@ -67,6 +68,7 @@ struct objstore_call {
     bool has_more; /* list: continue with `after` set to the last name; implies count > 0 */
     /* Private to the store. NULL unless the call is in flight. */
     void *pending;
+    struct buf read_ahead; /* private: what a listing has already read of its next pages */
 };
 
 /* Operations of a store implementation. The functions below validate names before calling them. */

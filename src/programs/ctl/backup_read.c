@@ -79,8 +79,7 @@ static int print_timeline(struct backup_cmd *c, const struct backup_timeline_inf
     struct buf *out = c->out;
     struct backup_list l;
     char name[BACKUP_NAME_BYTES];
-    int err = backup_fetch_list(&c->fetch, info->timeline,
-                                (struct backup_target){.kind = BACKUP_LATEST}, &l, c->error);
+    int err = backup_fetch_list_bases(&c->fetch, info->timeline, &l, c->error);
     if (err != 0) {
         return err;
     }

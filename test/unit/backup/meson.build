@@ -11,8 +11,10 @@ test('backup_uploader', executable('backup_uploader_test', 'uploader_test.c', li
   protocol: 'exitcode', suite: 'unit', timeout: 300)
 test('backup_restored_cluster', executable('backup_restored_cluster_test', 'restored_cluster_test.c',
   include_directories: inc, dependencies: [backup_deps, bucket_dep, cmocka_dep]), suite: 'unit', timeout: 120)
-test('backup_prune', executable('backup_prune_test', 'prune_test.c', '../objstore/bed.c',
-  include_directories: inc, dependencies: [backup_deps, bucket_dep, cmocka_dep]), suite: 'unit')
+foreach name : ['lister', 'prune']
+  test('backup_' + name, executable('backup_' + name + '_test', name + '_test.c', '../objstore/bed.c',
+    include_directories: inc, dependencies: [backup_deps, bucket_dep, cmocka_dep]), suite: 'unit', timeout: 120)
+endforeach
 test('backup_cms', executable('backup_cms_test', 'cms_test.c', link_whole: [certs_lib, memfs_lib],
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [backup_deps, crypto_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit', timeout: 120)

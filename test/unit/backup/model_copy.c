@@ -70,12 +70,17 @@ static void copy_list(struct objstore *o, const char *prefix, const char *after,
         const struct model_object *object = &c->objects[i];
         char name[BACKUP_NAME_BYTES];
         memcpy(name, object->name, sizeof(name));
-        char *slash = strchr(name, '/');
-        if (object->bytes == NULL || object->is_hidden || slash == NULL ||
+        if (object->bytes == NULL || object->is_hidden ||
             strncmp(name, prefix, strlen(prefix)) != 0) {
             continue;
         }
-        slash[1] = dirs_only ? '\0' : slash[1];
+        char *slash = strchr(name + strlen(prefix) + 1, '/');
+        if (dirs_only && slash == NULL) {
+            continue;
+        }
+        if (dirs_only) {
+            slash[1] = '\0';
+        }
         if (strcmp(name, last) > 0) {
             (void)objstore_result_add_entry(call, name, dirs_only ? 0 : object->bytes->len);
             memcpy(last, name, sizeof(last));

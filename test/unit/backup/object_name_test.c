@@ -37,10 +37,7 @@ static void valid_names_are_parsed(void **state)
     assert_int_equal(log.from, 48209871);
     assert_int_equal(log.fingerprint, 0x5be0a1c2);
     assert_true(objstore_name_is_valid(BASE) && objstore_name_is_valid(SEGMENT));
-    /* The start-after key of a listing sorts before the segments that end at that revision. */
-    backup_segment_list_start(&timeline, log.to, text);
-    assert_true(objstore_name_is_valid(text) && strcmp(text, SEGMENT) < 0);
-    backup_segment_list_start(&timeline, log.to + 1, text);
+    backup_log_records_start(&timeline, text);
     assert_true(strcmp(text, SEGMENT) > 0);
     assert_true(backup_timeline_parse(TIMELINE, &timeline));
     backup_timeline_name(&timeline, text);

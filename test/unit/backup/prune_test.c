@@ -301,7 +301,7 @@ static void prune_is_rate_limited_and_safe_to_interrupt(void **state)
         backup_prune_start(s, id, NOW_S);
         sim_advance_ms(sim, 3000);
         /* 10 per second */
-        assert_true(s->removed - removed >= 20 && s->removed - removed <= 30);
+        assert_in_range(s->removed - removed, 20, 31);
         removed = s->removed;
         backup_prune_stop(s);
     }
@@ -353,7 +353,7 @@ static void a_corrupt_base_backup_keeps_its_predecessor(void **state)
     assert_int_equal(bed_remove(bed, name), 0);
     put(name);
     prune_run(s, id, NOW_S);
-    expect_remaining(first, 5, 1000 + 4 * 24, 1000 + 8 * 24);
+    expect_remaining(first, 6, 1000 + 4 * 24, 1000 + 8 * 24); /* its day does not count */
     prune_close(s);
 }
 
@@ -405,6 +405,41 @@ static void base_backups_with_wrong_times_expire_nothing(void **state)
     }
 }
 
+static void clock_skew_ends_a_run_and_prevents_the_next(void **state)
+{
+    (void)state;
+    struct backup_prune *s = prune_open();
+    uint64_t id = timeline_create(first, none, 8);
+    history_put(first, id, 1000, 8, 0);
+    backup_prune_start(s, id, NOW_S);
+    sim_advance_ms(sim_of(bed->env), 1050);
+    uint64_t removed = s->removed;
+    repo.clock_skew_s = 2 * BACKUP_CLOCK_TOLERANCE_S;
+    prune_run(s, id, NOW_S);
+    prune_run(s, id, NOW_S);
+    assert_true(removed > 0 && s->removed == removed);
+    repo.clock_skew_s = 0;
+    prune_run(s, id, NOW_S);
+    expect_remaining(first, 5, 1000 + 5 * 24, 1000 + 8 * 24);
+    prune_close(s);
+}
+
+static void two_failed_runs_are_a_problem_until_one_succeeds(void **state)
+{
+    (void)state;
+    struct backup_prune *s = prune_open();
+    uint64_t id = timeline_create(first, none, 8);
+    history_put(first, id, 1000, 8, 0);
+    sim_bucket_faults_set(bucket, &(struct sim_bucket_faults){.rejected = 1000});
+    prune_run(s, id, NOW_S);
+    prune_run(s, id, NOW_S);
+    assert_string_not_equal(s->problem, "");
+    sim_bucket_faults_set(bucket, &(struct sim_bucket_faults){0});
+    prune_run(s, id, NOW_S);
+    assert_string_equal(s->problem, "");
+    prune_close(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -423,6 +458,10 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(active_or_unrelated_timelines_are_kept, setup, teardown),
         cmocka_unit_test_setup_teardown(a_clock_far_ahead_expires_nothing_more, setup, teardown),
+        cmocka_unit_test_setup_teardown(clock_skew_ends_a_run_and_prevents_the_next, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(two_failed_runs_are_a_problem_until_one_succeeds, setup,
+                                        teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -60,6 +60,47 @@ static void base_add(struct backup_list *l, int64_t rev, int64_t time_s, uint32_
     }
 }
 
+/* An older timeline ends with its fourth base backup, and its child is two days old. */
+static void apply(const struct backup_retention *k, const struct backup_list *l, int64_t now_s,
+                  bool is_newest, bool *out_expired, int64_t *out_log_to)
+{
+    const struct backup_age child = {.time_s = now_s - 2 * DAY_S, .age_s = 2 * DAY_S};
+    struct backup_expiry e;
+    backup_retention_apply(k, l, now_s, is_newest ? NULL : &child, child.time_s, &e);
+    memcpy(out_expired, e.bases, l->base_count);
+    *out_log_to = e.log_to;
+    backup_expiry_deinit(&e);
+}
+
+/* The member and the repository share a clock that is wrong from day 200 to day 219. */
+static void a_shared_wrong_clock_neither_hastens_nor_stops_retention(void **state)
+{
+    static const int64_t errors_days[] = {730, -730, 100, -100};
+    const struct backup_retention k = {7 * DAY_S, 30, 12, 12};
+    (void)state;
+    for (size_t e = 0; e < ARRAY_LEN(errors_days); e++) {
+        struct backup_list l;
+        backup_list_init(&l, timeline_name);
+        for (int64_t day = 1; day <= 270; day++) {
+            bool expired[YEAR_DAYS];
+            int64_t log_to;
+            int64_t now_s = noon_s + (day + (day >= 200 && day < 220 ? errors_days[e] : 0)) * DAY_S;
+            base_add(&l, day, now_s, 1, 1);
+            apply(&k, &l, now_s, true, expired, &log_to);
+            assert_true(day < 9 || (log_to >= day - 8 && log_to <= day - 7));
+            for (size_t i = l.base_count; i-- > 0;) {
+                if (expired[i]) {
+                    assert_true(l.bases[i].name.revision <= day - 30);
+                    backup_list_replace_base(&l, i, NULL, 0);
+                }
+            }
+            assert_true(l.bases[0].name.revision <= 11); /* the end of the first month */
+        }
+        assert_in_range(l.base_count, 40, 55);
+        backup_list_deinit(&l);
+    }
+}
+
 /* Makes one base backup per day for 500 days and checks which remain, by age in days. */
 static void daily_weekly_and_monthly_backups_are_kept(void **state)
 {
@@ -74,7 +115,7 @@ static void daily_weekly_and_monthly_backups_are_kept(void **state)
     for (int i = 0; i < YEAR_DAYS; i++) {
         base_add(&l, i + 1, noon_s - (int64_t)(YEAR_DAYS - 1 - i) * DAY_S, 2, 2);
     }
-    backup_retention_apply(&k, &l, noon_s, true, expired, &log_to);
+    apply(&k, &l, noon_s, true, expired, &log_to);
     /* 7 days old; its change log covers the window */
     assert_int_equal(log_to, YEAR_DAYS - 7);
     size_t left = 0;
@@ -92,7 +133,7 @@ static void daily_weekly_and_monthly_backups_are_kept(void **state)
     assert_in_range(left, 30 + 7 + 9, 30 + 8 + 13);
     /* A window of 0 keeps everything. */
     k.points_s = 0;
-    backup_retention_apply(&k, &l, noon_s, true, expired, &log_to);
+    apply(&k, &l, noon_s, true, expired, &log_to);
     assert_int_equal(log_to, 0);
     assert_null(memchr(expired, true, sizeof(expired)));
     backup_list_deinit(&l);
@@ -112,13 +153,13 @@ static void incomplete_base_backups_do_not_count(void **state)
     base_add(&l, 30, noon_s - 3 * DAY_S, 2, 3);
     base_add(&l, 40, noon_s - 2 * DAY_S, 3, 3);
     base_add(&l, 50, noon_s, 1, 3); /* may still be uploading */
-    backup_retention_apply(&k, &l, noon_s, true, expired, &log_to);
+    apply(&k, &l, noon_s, true, expired, &log_to);
     /* keeps the two newest complete */
     const bool want[] = {true, false, true, false, false};
     assert_memory_equal(expired, want, sizeof(want));
     assert_int_equal(log_to, 20);
     /* In an older timeline, even the two newest complete base backups expire. */
-    backup_retention_apply(&k, &l, noon_s, false, expired, &log_to);
+    apply(&k, &l, noon_s, false, expired, &log_to);
     const bool ended[] = {true, true, true, true, false};
     assert_memory_equal(expired, ended, sizeof(ended));
     assert_true(log_to == INT64_MAX);
@@ -144,8 +185,7 @@ static void two_newest_survive_any_clock(void **state)
             base_add(&l, i + 1, (int64_t)prng_below(&p, 400) * DAY_S, 1,
                      prng_below(&p, 4) == 0 ? 2 : 1);
         }
-        backup_retention_apply(&k, &l, (int64_t)prng_below(&p, 4000) * DAY_S, true, expired,
-                               &log_to);
+        apply(&k, &l, (int64_t)prng_below(&p, 4000) * DAY_S, true, expired, &log_to);
         for (size_t i = l.base_count; i > 0 && complete < 2; i--) {
             if (l.bases[i - 1].name.piece == l.bases[i - 1].name.piece_count) {
                 complete++;
@@ -163,6 +203,7 @@ int main(void)
         cmocka_unit_test(policy_is_parsed),
         cmocka_unit_test(daily_weekly_and_monthly_backups_are_kept),
         cmocka_unit_test(incomplete_base_backups_do_not_count),
+        cmocka_unit_test(a_shared_wrong_clock_neither_hastens_nor_stops_retention),
         cmocka_unit_test(two_newest_survive_any_clock),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

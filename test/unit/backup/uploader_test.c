@@ -707,24 +707,24 @@ static void change_log_continues_without_space_for_a_base_backup(void **state)
 static void full_repository_is_pruned_first(void **state)
 {
     (void)state;
-    enum { HOUR_S = 3600 };
+    enum { WINDOW_S = 1200 }; /* all steps together stay within the clock tolerance */
     struct world *w = world_open(1);
     backup_end(w);
     fill(w, 100);
-    w->retention = (struct backup_retention){.points_s = HOUR_S};
-    w->base_age_s = HOUR_S / 6;
+    w->retention = (struct backup_retention){.points_s = WINDOW_S};
+    w->base_age_s = WINDOW_S / 6;
     backup_begin(w);
     int64_t clock_ms = 0;
     for (uint64_t bases = 1; bases <= 4; bases++) {
         write_random(w);
         settle(w, 10000);
         assert_int_equal(stats_of(w).bases, bases);
-        clock_ms += HOUR_S * 1000 / 5;
+        clock_ms += WINDOW_S * 1000 / 5;
         sim_bucket_clock_set(w->bucket, clock_ms);
     }
     struct sim_bucket_faults full = {.capacity_bytes = sim_bucket_bytes(w->bucket) + 20000};
     sim_bucket_faults_set(w->bucket, &full);
-    sim_bucket_clock_set(w->bucket, clock_ms + 2 * HOUR_S * 1000);
+    sim_bucket_clock_set(w->bucket, clock_ms + 2 * WINDOW_S * 1000);
     write_random(w);
     mf_wait_ms(&w->m, UPLOADER_NO_SPACE_MAX_MS + 60000);
     assert_true(stats_of(w).bases > 4);

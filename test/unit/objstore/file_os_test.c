@@ -126,9 +126,52 @@ static void hung_file_system_does_not_block_shutdown(void **state)
     objstore_call_deinit(&c); /* the test passes if teardown returns */
 }
 
+static const struct env_disk_ops *real_ops;
+static unsigned scans;
+
+static int scan_counted(struct env_disk *d, const char *path,
+                        int (*on_name)(void *arg, const char *name), void *arg)
+{
+    scans++;
+    return real_ops->scan(d, path, on_name, arg);
+}
+
+static void a_large_directory_is_not_read_for_each_page(void **state)
+{
+    enum { COUNT = 40000 };
+    (void)state;
+    struct objstore_call c = {.on_done = on_done};
+    char first[128], path[128], after[32] = "log/0";
+    assert_int_equal(put(&c, "log/000000", 1), 0);
+    (void)snprintf(first, sizeof(first), "%s/log/000000", dir);
+    for (int i = 1; i < COUNT; i++) {
+        (void)snprintf(path, sizeof(path), "%s/log/%06d", dir, i);
+        assert_int_equal(link(first, path), 0);
+    }
+    real_ops = env->disk->ops;
+    struct env_disk_ops counted = *real_ops;
+    counted.scan = scan_counted;
+    env->disk->ops = &counted;
+    int listed = 0;
+    do {
+        objstore_list(store, "log", after, false, &c);
+        os_loop_run(env);
+        for (size_t i = 0; i < c.count; i++) {
+            (void)snprintf(after, sizeof(after), "log/%06d", listed++);
+            assert_string_equal(c.entries[i].name, after);
+        }
+    } while (c.has_more);
+    env->disk->ops = real_ops;
+    assert_int_equal(listed, COUNT);
+    assert_in_range(scans, 1, 4);
+    objstore_call_deinit(&c);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_large_directory_is_not_read_for_each_page, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(full_file_system_is_reported_and_recovers, setup, teardown),
         cmocka_unit_test_setup_teardown(hung_file_system_does_not_block_shutdown, setup, teardown),
     };

@@ -170,31 +170,44 @@ static void on_listed(struct backup_lister *l)
     wake(l->arg);
 }
 
-int backup_fetch_list(struct backup_fetch *f, struct backup_timeline timeline,
-                      struct backup_target target, struct backup_list *out, struct buf *error)
+/* Runs a lister whose timeline and target are set. */
+static int lister_run(struct backup_fetch *f, struct backup_lister *l, struct backup_list *out,
+                      struct buf *error)
 {
-    struct backup_lister l = {.store = f->store,
-                              .timeline = timeline,
-                              .target = target,
-                              .lists_whole_log = target.kind == BACKUP_TO_TIME,
-                              .call.timeout_ms = f->call.timeout_ms,
-                              .on_done = on_listed,
-                              .arg = f};
+    l->store = f->store;
+    l->call.timeout_ms = f->call.timeout_ms;
+    l->on_done = on_listed;
+    l->arg = f;
     unsigned tries = 0;
     do {
-        backup_list_deinit(&l.list);
+        backup_list_deinit(&l->list);
         f->is_done = false;
-        backup_lister_start(&l);
+        backup_lister_start(l);
         wait_for_call(f);
-        backup_call_copy(&f->call, &l.call);
+        backup_call_copy(&f->call, &l->call);
     } while (should_retry(f, ++tries));
     int err = call_result(f, error);
     if (err == 0) {
-        *out = l.list;
-        backup_list_init(&l.list, timeline);
+        *out = l->list;
+        backup_list_init(&l->list, l->timeline);
     }
-    backup_lister_deinit(&l);
+    backup_lister_deinit(l);
     return err;
+}
+
+int backup_fetch_list(struct backup_fetch *f, struct backup_timeline timeline,
+                      struct backup_target target, struct backup_list *out, struct buf *error)
+{
+    struct backup_lister l = {.timeline = timeline, .target = target};
+    return lister_run(f, &l, out, error);
+}
+
+int backup_fetch_list_bases(struct backup_fetch *f, struct backup_timeline timeline,
+                            struct backup_list *out, struct buf *error)
+{
+    struct backup_lister l = {
+        .timeline = timeline, .target.kind = BACKUP_LATEST, .lists_all_pieces = true};
+    return lister_run(f, &l, out, error);
 }
 
 static void on_catalog(struct backup_catalog *c)

@@ -74,11 +74,14 @@ void backup_fetch_deinit(struct backup_fetch *f);
 MUST_USE int backup_fetch_timelines(struct backup_fetch *f,
                                     struct backup_timeline_info **out_timelines, size_t *out_count,
                                     struct buf *error);
-/* Lists all base backups of a timeline, and the segments that `target` needs. On success the caller
+/* Lists what `target` needs of a timeline (backup/repository/lister.h). On success the caller
  * frees *out with backup_list_deinit. */
 MUST_USE int backup_fetch_list(struct backup_fetch *f, struct backup_timeline timeline,
                                struct backup_target target, struct backup_list *out,
                                struct buf *error);
+/* The same for `latest`, with the pieces of all base backups. Its cost grows with their number. */
+MUST_USE int backup_fetch_list_bases(struct backup_fetch *f, struct backup_timeline timeline,
+                                     struct backup_list *out, struct buf *error);
 
 /* Sets *out to the ID of a timeline, or to 0 if its origin object is missing or corrupt. Returns
  * ERR_ACCESS if the timeline is authenticated and `f` has no key. */

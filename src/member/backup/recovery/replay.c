@@ -147,7 +147,7 @@ static int time_resolve(struct replay *r, const struct backup_list *l)
     int err = backup_time_search_finish(&search, l, &found, r->error);
     const struct backup_target marked = {BACKUP_TO_REVISION, found.mark.revision};
     /* The mark may be older than the first base backup, which has exactly this time. */
-    if ((err != 0 || backup_list_base(l, marked) == NULL) && search.conflict == 0 &&
+    if ((err != 0 || backup_list_base(l, marked) == NULL) && search.bracket.conflict == 0 &&
         time_matches_base(r, l)) {
         buf_clear(r->error);
         return 0;
@@ -476,16 +476,25 @@ static int nearest_point_confirm(struct replay *r, const struct backup_list *l)
     return err;
 }
 
+static int target_list(struct replay *r)
+{
+    backup_list_deinit(&r->list);
+    return backup_fetch_list(r->f, r->timeline, r->target, &r->list, r->error);
+}
+
 static int plan_make(struct replay *r)
 {
     ensure(r->plan.parts == NULL); /* the previous attempt has freed its plan */
-    backup_list_deinit(&r->list);
-    int err = backup_fetch_list(r->f, r->timeline, r->target, &r->list, r->error);
+    int err = target_list(r);
     if (err != 0) {
         return err;
     }
-    bool is_unresolved = r->target.kind == BACKUP_TO_TIME && r->target.revision == 0;
-    err = is_unresolved ? time_resolve(r, &r->list) : 0;
+    if (backup_target_is_unresolved(r->target)) {
+        err = time_resolve(r, &r->list);
+        if (err == 0) {
+            err = target_list(r); /* only the revision shows which base backup is needed */
+        }
+    }
     if (err == 0 && backup_plan_make(&r->list, r->target, &r->plan, r->error) != 0) {
         err = nearest_point_confirm(r, &r->list);
     }
@@ -508,6 +517,7 @@ static int attempt(struct replay *r, struct backup_point *out)
     if (err != 0) {
         return err;
     }
+    ensure(r->plan.base.piece_count > 0); /* the listing was for this target */
     r->done = 0;
     err = free_space_check(r);
     err = err != 0 ? err : base_download(r);

@@ -34,6 +34,7 @@ enum field {
     F_SEAL,
     F_AUTH_VERSION,
     F_INTERVAL,
+    F_CLOCK_SKEW,
     F_COUNT,
 };
 enum mark_field { M_TIME = 1, M_REVISION, M_AUTH_VERSION };
@@ -128,6 +129,7 @@ static void header_encode(struct buf *out, const struct backup_header *h)
     wire_append_u64(out, F_HAS_STATE, h->has_state);
     wire_append_u64(out, F_AUTH_VERSION, h->auth_version);
     wire_append_u64(out, F_INTERVAL, h->interval_s);
+    wire_append_u64(out, F_CLOCK_SKEW, h->has_clock_skew);
     for (size_t i = 0; i < h->mark_count; i++) {
         size_t start = out->len;
         wire_append_u64(out, M_TIME, (uint64_t)h->marks[i].time_s);
@@ -258,6 +260,7 @@ static int header_decode(struct slice in, struct backup_header *h)
     h->has_state = n[F_HAS_STATE] != 0;
     h->auth_version = n[F_AUTH_VERSION];
     h->interval_s = n[F_INTERVAL];
+    h->has_clock_skew = n[F_CLOCK_SKEW] != 0;
     h->format = n[F_FORMAT];
     bool is_known = n[F_MIN_FORMAT] > 0 && n[F_KIND] == h->kind;
     return is_known && h->from >= 0 && h->from <= h->to ? 0 : ERR_MALFORMED;

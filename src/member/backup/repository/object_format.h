@@ -64,6 +64,7 @@ struct backup_header {
     struct backup_quorum_hash quorum_hash;
     uint64_t auth_version; /* segment: at the time of the upload */
     uint64_t interval_s;   /* segment: the upload interval, rounded up */
+    bool has_clock_skew;   /* segment: the uploader's clock contradicted its times */
     uint64_t format;       /* set when reading */
     struct slice seal;     /* set when reading: borrowed from the object; may be empty */
     size_t mark_count;

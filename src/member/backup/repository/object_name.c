@@ -83,16 +83,22 @@ void backup_segment_name(const struct backup_timeline *timeline,
                segment->fingerprint);
 }
 
-void backup_base_name(const struct backup_timeline *timeline, const struct backup_base *base,
-                      char out[BACKUP_NAME_BYTES])
+void backup_base_directory(const struct backup_timeline *timeline, const struct backup_base *base,
+                           char out[BACKUP_NAME_BYTES])
 {
     char time[BACKUP_TIME_BYTES];
     backup_time_compact(base->time_s, time);
-    name_print(out,
-               "%04" PRIu32 "-%016" PRIx64 "/image/%019" PRId64 "-%s-%08x/%05" PRIu32
-               "-of-%05" PRIu32 ".zst",
-               timeline->number, timeline->cluster_id, base->revision, time, base->random,
-               base->piece, base->piece_count);
+    name_print(out, "%04" PRIu32 "-%016" PRIx64 "/image/%019" PRId64 "-%s-%08x", timeline->number,
+               timeline->cluster_id, base->revision, time, base->random);
+}
+
+void backup_base_name(const struct backup_timeline *timeline, const struct backup_base *base,
+                      char out[BACKUP_NAME_BYTES])
+{
+    char directory[BACKUP_NAME_BYTES];
+    backup_base_directory(timeline, base, directory);
+    name_print(out, "%s/%05" PRIu32 "-of-%05" PRIu32 ".zst", directory, base->piece,
+               base->piece_count);
 }
 
 int backup_segment_compare(const struct backup_segment *a, const struct backup_segment *b)
@@ -129,11 +135,16 @@ void backup_distrust_name(const struct backup_distrust *d, char out[BACKUP_NAME_
                d->timeline.number, d->timeline.cluster_id, d->member_id, d->from, d->to, time);
 }
 
-void backup_segment_list_start(const struct backup_timeline *timeline, int64_t rev,
-                               char out[BACKUP_NAME_BYTES])
+void backup_unordered_name(const struct backup_timeline *timeline, int64_t revision,
+                           char out[BACKUP_NAME_BYTES])
 {
-    name_print(out, "%04" PRIu32 "-%016" PRIx64 "/log/%019" PRId64, timeline->number,
-               timeline->cluster_id, rev);
+    name_print(out, "%04" PRIu32 "-%016" PRIx64 "/log/unordered-%019" PRId64, timeline->number,
+               timeline->cluster_id, revision);
+}
+
+void backup_log_records_start(const struct backup_timeline *timeline, char out[BACKUP_NAME_BYTES])
+{
+    backup_timeline_path(timeline, "log/a", out);
 }
 
 /* ---- parsing ---- */
@@ -225,21 +236,40 @@ bool backup_segment_parse(const char *name, struct backup_timeline *timeline,
     return strcmp(name, formatted) == 0;
 }
 
+static bool parse_base_directory(const char **at, struct backup_timeline *timeline,
+                                 struct backup_base *out)
+{
+    *out = (struct backup_base){0};
+    return parse_timeline(at, timeline) && parse_literal(at, "image/") &&
+           parse_revision(at, &out->revision) && out->revision != 0 && parse_literal(at, "-") &&
+           parse_time(at, &out->time_s) && parse_literal(at, "-") &&
+           parse_u32(at, 8, 16, &out->random) && parse_literal(at, "/");
+}
+
+bool backup_base_directory_parse(const char *name, struct backup_timeline *timeline,
+                                 struct backup_base *out)
+{
+    return parse_base_directory(&name, timeline, out) && *name == '\0';
+}
+
 bool backup_base_parse(const char *name, struct backup_timeline *timeline, struct backup_base *out)
 {
     const char *at = name;
     char formatted[BACKUP_NAME_BYTES];
-    if (!parse_timeline(&at, timeline) || !parse_literal(&at, "image/") ||
-        !parse_revision(&at, &out->revision) || !parse_literal(&at, "-") ||
-        !parse_time(&at, &out->time_s) || !parse_literal(&at, "-") ||
-        !parse_u32(&at, 8, 16, &out->random) || !parse_literal(&at, "/") ||
-        !parse_u32(&at, 5, 10, &out->piece) || !parse_literal(&at, "-of-") ||
-        !parse_u32(&at, 5, 10, &out->piece_count) || out->piece == 0 ||
-        out->piece > out->piece_count || out->revision == 0) {
+    if (!parse_base_directory(&at, timeline, out) || !parse_u32(&at, 5, 10, &out->piece) ||
+        !parse_literal(&at, "-of-") || !parse_u32(&at, 5, 10, &out->piece_count) ||
+        out->piece == 0 || out->piece > out->piece_count) {
         return false;
     }
     backup_base_name(timeline, out, formatted);
     return strcmp(name, formatted) == 0;
+}
+
+bool backup_unordered_parse(const char *name, int64_t *out_revision)
+{
+    struct backup_timeline timeline;
+    return parse_timeline(&name, &timeline) && parse_literal(&name, "log/unordered-") &&
+           parse_revision(&name, out_revision) && *name == '\0';
 }
 
 bool backup_distrust_parse(const char *name, struct backup_distrust *out)

@@ -45,10 +45,22 @@ void backup_verify_record_name(const struct backup_timeline *timeline,
 /* Writes the name of a distrust record. It sorts after all segments, so that every listing of the
  * change log returns it. */
 void backup_distrust_name(const struct backup_distrust *d, char out[BACKUP_NAME_BYTES]);
-/* Writes the start-after key for listing the segments that end at `rev` or above. */
-void backup_segment_list_start(const struct backup_timeline *timeline, int64_t rev,
-                               char out[BACKUP_NAME_BYTES]);
+/* Writes the name of the record that the clock went backward at `revision`. It also sorts after all
+ * segments. */
+void backup_unordered_name(const struct backup_timeline *timeline, int64_t revision,
+                           char out[BACKUP_NAME_BYTES]);
+/* Writes the start-after key for listing both kinds of records without any segment. */
+void backup_log_records_start(const struct backup_timeline *timeline, char out[BACKUP_NAME_BYTES]);
+/* Writes the name of the directory of a base backup, without a trailing slash. */
+void backup_base_directory(const struct backup_timeline *timeline, const struct backup_base *base,
+                           char out[BACKUP_NAME_BYTES]);
 
+/* Parses the name of such a directory, including its trailing slash. Sets both piece numbers to 0.
+ * Returns false for any other name. */
+bool backup_base_directory_parse(const char *name, struct backup_timeline *timeline,
+                                 struct backup_base *out);
+/* Parses the name of an `unordered` record. Returns false for any other name. */
+bool backup_unordered_parse(const char *name, int64_t *out_revision);
 /* Parses the name of a segment. Returns false for any other name. */
 bool backup_segment_parse(const char *name, struct backup_timeline *timeline,
                           struct backup_segment *out);

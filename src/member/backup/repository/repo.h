@@ -19,6 +19,9 @@ struct backup_repo {
     struct env *env;
     struct objstore *store;
     struct backup_trust trust;
+    /* Set by the uploader: the repository's clock minus this member's, or 0 if that is within
+     * BACKUP_CLOCK_TOLERANCE_S. */
+    int64_t clock_skew_s;
     /* Private. */
     size_t job_count;
     void (*on_drained)(void *arg);

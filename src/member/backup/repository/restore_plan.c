@@ -24,16 +24,17 @@ void backup_list_deinit(struct backup_list *l)
     mem_free(l->bases);
     mem_free(l->segments);
     mem_free(l->distrusts);
+    mem_free(l->unordered);
     *l = (struct backup_list){.timeline = l->timeline};
 }
 
 static int grow(void **items, size_t count, size_t *cap, size_t size)
 {
-    ensure(count <= *cap && count <= BACKUP_LIST_MAX);
+    ensure(count <= *cap);
     if (count < *cap) {
         return 0;
     }
-    if (count == BACKUP_LIST_MAX) {
+    if (count >= BACKUP_LIST_MAX) {
         return ERR_LIMIT;
     }
     *cap = *cap == 0 ? 64 : 2 * *cap;
@@ -55,9 +56,44 @@ static int piece_add(struct backup_list *l, const struct backup_base *i, uint64_
         ensure(l->bases != NULL);
         struct backup_listed_base *s = &l->bases[l->base_count++];
         *s = (struct backup_listed_base){*i, (int64_t)bytes};
-        s->name.piece = 1;
+        s->name.piece = backup_is_unlisted(s) ? 0 : 1;
     }
     return err;
+}
+
+void backup_list_replace_base(struct backup_list *l, size_t index,
+                              const struct backup_listed_base *bases, size_t count)
+{
+    ensure(index < l->base_count);
+    size_t later = l->base_count - index - 1;
+    l->base_count = index + count + later;
+    if (l->base_count > l->base_cap) {
+        l->base_cap = l->base_count;
+        l->bases = mem_realloc(l->bases, l->base_cap * sizeof(*bases));
+    }
+    memmove(l->bases + index + count, l->bases + index + 1, later * sizeof(*bases));
+    for (size_t i = 0; i < count; i++) {
+        l->bases[index + i] = bases[i];
+    }
+}
+
+static int unordered_add(struct backup_list *l, int64_t revision)
+{
+    int err = grow((void **)&l->unordered, l->unordered_count, &l->unordered_cap, sizeof(revision));
+    if (err == 0) {
+        l->unordered[l->unordered_count++] = revision;
+    }
+    return err;
+}
+
+bool backup_list_is_unordered(const struct backup_list *l, int64_t revision)
+{
+    for (size_t i = 0; i < l->unordered_count; i++) {
+        if (l->unordered[i] == revision) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static int distrust_add(struct backup_list *l, const struct backup_distrust *d)
@@ -122,7 +158,12 @@ int backup_list_add(struct backup_list *l, const char *name, uint64_t bytes)
     if (backup_distrust_parse(name, &distrust)) {
         return distrust_add(l, &distrust);
     }
-    bool is_piece = backup_base_parse(name, &timeline, &base);
+    int64_t revision;
+    if (backup_unordered_parse(name, &revision)) {
+        return unordered_add(l, revision);
+    }
+    bool is_piece = backup_base_parse(name, &timeline, &base) ||
+                    backup_base_directory_parse(name, &timeline, &base);
     if (!is_piece && !backup_segment_parse(name, &timeline, &segment)) {
         return 0;
     }

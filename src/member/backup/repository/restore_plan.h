@@ -42,9 +42,16 @@ static inline bool backup_segment_precedes(const struct backup_segment *segment,
 
 /* Initializes an empty list. Free it with backup_list_deinit (backup/repository/types.h). */
 void backup_list_init(struct backup_list *l, struct backup_timeline timeline);
-/* Adds an object of stored size `bytes`. Names must be added in order, each once. Unknown names and
+/* Adds an object of stored size `bytes`, or the directory of a base backup.
+ * Names must be added in order, each once. Unknown names and
  * those of other timelines are skipped. Returns ERR_LIMIT beyond BACKUP_LIST_MAX of a kind. */
 MUST_USE int backup_list_add(struct backup_list *l, const char *name, uint64_t bytes);
+/* Replaces base backup `index` with copies of `count` others, which may be 0. */
+void backup_list_replace_base(struct backup_list *l, size_t index,
+                              const struct backup_listed_base *bases, size_t count);
+/* Returns true if the clock went backward at `revision`, so that the names of its segments without
+ * records are not in the order of their upload. */
+bool backup_list_is_unordered(const struct backup_list *l, int64_t revision);
 
 /* Returns the distrust record that covers `base`, which `member_id` uploaded, or NULL. */
 const struct backup_distrust *backup_base_distrust(const struct backup_list *l, uint64_t member_id,

@@ -6,7 +6,6 @@
 #include "base/err.h"
 
 enum {
-    DAY_S = 24 * 3600,
     MONTH_DAYS = 31,
     EPOCH_WEEKDAY = 3,  /* 1970-01-01 was a Thursday; weeks start on Monday */
     COUNT_MAX = 100000, /* of days, weeks or months */
@@ -53,106 +52,147 @@ int backup_retention_parse(const char *text, struct backup_retention *out, struc
                    text);
         return ERR_INVALID;
     }
-    k.points_s = (int64_t)points * DAY_S;
+    k.points_s = (int64_t)points * BACKUP_DAY_S;
     *out = k;
     return 0;
 }
 
-/* ---- expiry ---- */
-
-enum calendar { BY_DAY, BY_WEEK, BY_MONTH };
+/* ---- age ---- */
 
 /* Returns a number that identifies the day, week or month of `time_s`. */
-static int64_t period_of(int64_t time_s, enum calendar by)
+static int64_t period_of(int64_t time_s, enum backup_period by)
 {
     char text[BACKUP_TIME_BYTES];
-    int64_t day = time_s / DAY_S;
-    if (by != BY_MONTH) {
-        return by == BY_DAY ? day : (day + EPOCH_WEEKDAY) / 7;
+    int64_t day = time_s / BACKUP_DAY_S;
+    if (by != BACKUP_BY_MONTH) {
+        return by == BACKUP_BY_DAY ? day : (day + EPOCH_WEEKDAY) / 7;
     }
     backup_time_compact(time_s, text);
     text[6] = '\0'; /* year and month */
     return strtol(text, NULL, 10);
 }
 
-/* Returns the index of the next usable base backup after `i`, or base_count. */
-static size_t next_usable(const struct backup_list *l, size_t i)
+/* Returns the age of the base backup of `time_s` that precedes `later`. */
+static struct backup_age age_before(const struct backup_age *later, int64_t time_s)
 {
-    do {
-        i++;
-    } while (i < l->base_count && !backup_is_usable(&l->bases[i]));
-    return i;
+    struct backup_age age = *later;
+    age.time_s = time_s;
+    if (backup_step_is_regular(time_s, later->time_s)) {
+        age.age_s += later->time_s - time_s;
+    } else if (time_s < later->time_s) {
+        age.age_s += BACKUP_DAY_S;
+    }
+    for (enum backup_period by = 0; by < BACKUP_PERIODS; by++) {
+        age.periods[by] += period_of(time_s, by) != period_of(later->time_s, by) ? 1 : 0;
+    }
+    return age;
 }
 
-/* Returns true if base backup `i` is the last of a day, week or month that is still retained. */
-static bool is_period_keeper(const struct backup_retention *k, const struct backup_list *l,
-                             size_t i, int64_t now_s)
+static bool is_recent(int64_t time_s, int64_t now_s, int64_t duration_s)
 {
-    const struct {
-        enum calendar by;
-        int64_t duration_s;
-    } rules[] = {{BY_DAY, (int64_t)k->days * DAY_S},
-                 {BY_WEEK, (int64_t)k->weeks * 7 * DAY_S},
-                 {BY_MONTH, (int64_t)k->months * MONTH_DAYS * DAY_S}};
-    int64_t time_s = l->bases[i].name.time_s;
-    size_t next = next_usable(l, i);
-    for (size_t r = 0; r < ARRAY_LEN(rules); r++) {
-        bool is_last =
-            next == l->base_count ||
-            period_of(l->bases[next].name.time_s, rules[r].by) != period_of(time_s, rules[r].by);
-        if (is_last && time_s > now_s - rules[r].duration_s) {
+    return time_s > now_s - duration_s && time_s <= now_s + BACKUP_CLOCK_TOLERANCE_S;
+}
+
+static bool is_in_window(const struct backup_retention *k, const struct backup_age *age,
+                         int64_t now_s)
+{
+    return age->age_s < k->points_s || is_recent(age->time_s, now_s, k->points_s);
+}
+
+/* Returns true for the last base backup of a day, week or month that is still retained. `next` is
+ * the following one of its timeline, or NULL. */
+static bool is_period_keeper(const struct backup_retention *k, const struct backup_age *age,
+                             const struct backup_age *next, int64_t now_s)
+{
+    static const int64_t days[BACKUP_PERIODS] = {1, 7, MONTH_DAYS};
+    const uint32_t counts[BACKUP_PERIODS] = {k->days, k->weeks, k->months};
+    for (enum backup_period by = 0; by < BACKUP_PERIODS; by++) {
+        bool is_last = next == NULL || next->periods[by] != age->periods[by];
+        if (is_last && (age->periods[by] < counts[by] ||
+                        is_recent(age->time_s, now_s, counts[by] * days[by] * BACKUP_DAY_S))) {
             return true;
         }
     }
     return false;
 }
 
-/* Returns the index of the base backup that the oldest point of the window needs, or base_count if
- * all are needed. */
-static size_t window_base(const struct backup_list *l, int64_t begin_s, bool is_newest_timeline)
+/* ---- expiry ---- */
+
+/* Marks the usable base backups that have expired, and sets log_base and oldest. `has_ended` means
+ * that no point of the timeline is in the window. */
+static void usable_bases_expire(const struct backup_retention *k, const struct backup_list *l,
+                                int64_t now_s, bool has_ended, struct backup_expiry *e)
 {
     size_t newer = 0;
-    size_t first_recent = 0;
-    /* A base backup after a recent one counts as recent too, whatever its timestamp. */
-    while (first_recent < l->base_count && (!backup_is_usable(&l->bases[first_recent]) ||
-                                            l->bases[first_recent].name.time_s <= begin_s)) {
-        first_recent++;
-    }
-    for (size_t i = l->base_count; i > 0; i--) {
-        const struct backup_listed_base *s = &l->bases[i - 1];
-        newer += backup_is_usable(s) ? 1 : 0;
-        if (backup_is_usable(s) && i - 1 < first_recent &&
-            (!is_newest_timeline || newer >= BACKUP_RETAINED_BASES_MIN)) {
-            return i - 1;
+    for (size_t i = l->base_count; i-- > 0;) {
+        if (!backup_is_usable(&l->bases[i])) {
+            continue;
         }
+        struct backup_age age = age_before(&e->oldest, l->bases[i].name.time_s);
+        if (has_ended || e->log_base < l->base_count) {
+            e->bases[i] = !is_period_keeper(k, &age, newer == 0 ? NULL : &e->oldest, now_s) &&
+                          !is_in_window(k, &age, now_s);
+        }
+        newer++;
+        if (e->log_base == l->base_count && !is_in_window(k, &age, now_s) &&
+            (has_ended || newer >= BACKUP_RETAINED_BASES_MIN)) {
+            e->log_base = i;
+        }
+        e->oldest = age;
     }
-    return l->base_count;
+}
+
+static void log_expire(const struct backup_retention *k, const struct backup_list *l, int64_t now_s,
+                       struct backup_expiry *e)
+{
+    if (e->log_base == l->base_count) {
+        return;
+    }
+    if (e->bases[e->log_base]) { /* the last base backup of an ended timeline */
+        e->log_to = INT64_MAX;
+        e->log_base = l->base_count;
+        return;
+    }
+    const struct backup_base *base = &l->bases[e->log_base].name;
+    e->log_to = base->revision;
+    /* After a wrong time, a segment that looks older may have newer users than the base backup. */
+    if (!backup_list_is_unordered(l, base->revision) && base->time_s <= now_s - k->points_s) {
+        e->log_before_s = base->time_s;
+    }
 }
 
 void backup_retention_apply(const struct backup_retention *k, const struct backup_list *l,
-                            int64_t now_s, bool is_newest_timeline, bool *out_expired,
-                            int64_t *out_log_to)
+                            int64_t now_s, const struct backup_age *child, int64_t end_s,
+                            struct backup_expiry *out)
 {
-    size_t base =
-        k->points_s == 0 ? l->base_count : window_base(l, now_s - k->points_s, is_newest_timeline);
-    bool has_any = false;
-    *out_log_to = base == l->base_count ? 0 : l->bases[base].name.revision;
+    *out = (struct backup_expiry){.bases = mem_zalloc(l->base_count + 1),
+                                  .log_base = l->base_count,
+                                  .oldest = child != NULL ? *child
+                                                          : (struct backup_age){.time_s = now_s}};
+    if (k->points_s == 0) {
+        return;
+    }
+    struct backup_age end = age_before(&out->oldest, end_s);
+    usable_bases_expire(k, l, now_s, child != NULL && !is_in_window(k, &end, now_s), out);
     for (size_t i = 0; i < l->base_count; i++) {
-        const struct backup_listed_base *s = &l->bases[i];
-        bool is_old = base < l->base_count && i < base;
-        /* The last base backup of an ended timeline expires like any other once it leaves the
-         * window. */
-        bool is_end = i == base && !is_newest_timeline && next_usable(l, i) == l->base_count;
-        if (s->is_rejected) { /* it may not be ours, so leave it */
-            out_expired[i] = false;
-        } else if (!backup_is_complete(s)) { /* an abandoned upload expires after a day */
-            out_expired[i] = k->points_s != 0 && s->name.time_s < now_s - DAY_S;
-        } else {
-            out_expired[i] = (is_old || is_end) && !is_period_keeper(k, l, i, now_s);
+        const struct backup_listed_base *base = &l->bases[i];
+        bool is_before_window = out->log_base < l->base_count && i < out->log_base;
+        /* A rejected one may not be ours. */
+        if (!backup_is_complete(base) && !base->is_rejected) {
+            out->bases[i] = is_before_window || base->name.time_s < now_s - BACKUP_ABANDONED_S;
         }
-        has_any = has_any || (backup_is_complete(s) && !out_expired[i]);
     }
-    if (!is_newest_timeline && !has_any && k->points_s != 0 && l->base_count > 0) {
-        *out_log_to = INT64_MAX; /* no base backup remains for the log to apply to */
-    }
+    log_expire(k, l, now_s, out);
+}
+
+bool backup_expiry_has_segment(const struct backup_expiry *e, const struct backup_segment *segment)
+{
+    return segment->to < e->log_to ||
+           (segment->to == e->log_to && segment->time_s < e->log_before_s);
+}
+
+void backup_expiry_deinit(struct backup_expiry *e)
+{
+    mem_free(e->bases);
+    e->bases = NULL;
 }

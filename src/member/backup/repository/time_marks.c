@@ -110,22 +110,21 @@ static bool is_unchanged(const struct backup_mark *a, const struct backup_mark *
     return a->revision == b->revision && a->auth_version == b->auth_version;
 }
 
-static void bracket_add(struct backup_time_search *s, const struct backup_located_mark *m,
-                        int64_t end)
+static void bracket_add(struct backup_bracket *b, const struct backup_located_mark *m, int64_t end)
 {
     /* Marks of two members differ by a fraction of a second, so their ranges overlap. */
-    if (s->bracket.is_set &&
-        (m->mark.revision > s->bracket_end || end < s->bracket.mark.revision)) {
-        s->conflict = m->mark.revision;
-    } else if (!s->bracket.is_set || m->mark.revision > s->bracket.mark.revision) {
-        s->bracket = *m;
-        s->bracket_end = end;
+    if (b->first.is_set && (m->mark.revision > b->end || end < b->first.mark.revision)) {
+        b->conflict = m->mark.revision;
+    } else if (!b->first.is_set || m->mark.revision > b->first.mark.revision) {
+        b->first = *m;
+        b->end = end;
     }
 }
 
 void backup_time_search_add(struct backup_time_search *s, const struct backup_segment *object,
                             const struct backup_header *header)
 {
+    s->has_clock_skew = s->has_clock_skew || header->has_clock_skew;
     for (size_t i = 0; i < header->mark_count && header->marks[i].revision <= object->to; i++) {
         const struct backup_located_mark m = {header->marks[i], *object, true};
         const struct backup_mark *next = i + 1 < header->mark_count ? &header->marks[i + 1] : NULL;
@@ -147,7 +146,10 @@ void backup_time_search_add(struct backup_time_search *s, const struct backup_se
         }
         if (next != NULL && next->time_s > s->time_s &&
             (is_close(&m.mark, s->time_s) || is_unchanged(&m.mark, next))) {
-            bracket_add(s, &m, next->revision);
+            bracket_add(&s->bracket, &m, next->revision);
+            if (!header->has_clock_skew) {
+                bracket_add(&s->agreed, &m, next->revision);
+            }
         }
     }
 }
@@ -189,6 +191,18 @@ static bool outvotes_later(const struct backup_list *l, size_t jump)
     return earlier > later;
 }
 
+/* Returns true if a base backup below `revision` is clearly later than the requested time. */
+static bool follows_later_base(const struct backup_time_search *s, const struct backup_list *l,
+                               int64_t revision)
+{
+    for (size_t i = 0; i < l->base_count && l->bases[i].name.revision < revision; i++) {
+        if (l->bases[i].name.time_s > s->time_s + BACKUP_CLOCK_TOLERANCE_S) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Returns true if a lower revision is recorded for a later time and the objects up to `revision`
  * cannot be trusted. A clock went backward, so either the earlier or the later segments have the
  * wrong time. The later ones are trusted only if clearly more of them were written in the disputed
@@ -199,6 +213,9 @@ static bool is_outvoted(const struct backup_time_search *s, const struct backup_
     size_t earlier = 0;
     size_t later = 0;
     int64_t disputed_until_s = 0;
+    if (s->has_clock_skew && follows_later_base(s, l, revision)) {
+        return true;
+    }
     if (s->lowest_later == 0 || s->lowest_later >= revision) {
         return false;
     }
@@ -273,18 +290,24 @@ int backup_time_search_finish(const struct backup_time_search *s, const struct b
 {
     char time[BACKUP_RFC3339_BYTES];
     backup_time_rfc3339(s->time_s, time);
-    if (s->conflict != 0) {
+    /* A time on which two clocks agreed outweighs any number of segments on which they did not. */
+    if (s->has_clock_skew && s->agreed.first.is_set && s->agreed.conflict == 0) {
+        *out = s->agreed.first;
+        return 0;
+    }
+    if (s->bracket.conflict != 0) {
         buf_printf(error,
                    "%s is ambiguous because a clock was wrong: both revision %" PRId64
                    " and revision %" PRId64 " are recorded for it. Restore by revision",
-                   time, s->bracket.mark.revision, s->conflict);
+                   time, s->bracket.first.mark.revision, s->bracket.conflict);
         return ERR_NOT_FOUND;
     }
     /* A higher revision well before this time means that one of the two clocks was wrong. */
-    size_t jump = overtaking_find(l, s->bracket_end, s->time_s - BACKUP_TIME_PRECISION_S);
-    bool has_bracket = s->bracket.is_set && (jump == l->segment_count || outvotes_later(l, jump));
-    if (has_bracket || (!s->bracket.is_set && neighbors_are_usable(s, l))) {
-        *out = has_bracket ? s->bracket : s->before;
+    size_t jump = overtaking_find(l, s->bracket.end, s->time_s - BACKUP_TIME_PRECISION_S);
+    bool has_bracket =
+        s->bracket.first.is_set && (jump == l->segment_count || outvotes_later(l, jump));
+    if (has_bracket || (!s->bracket.first.is_set && neighbors_are_usable(s, l))) {
+        *out = has_bracket ? s->bracket.first : s->before;
         if (!is_outvoted(s, l, out->mark.revision)) {
             return 0;
         }

@@ -68,17 +68,23 @@ struct backup_located_mark {
     bool is_set;
 };
 
-/* The state of a search for the revision at time_s. A bracket is a pair of adjacent marks in one
- * segment that encloses that time. */
+/* A pair of adjacent marks in one segment that encloses a time. */
+struct backup_bracket {
+    struct backup_located_mark first;
+    int64_t end;      /* the revision of the second mark */
+    int64_t conflict; /* another bracket has this revision: a clock was wrong; 0: none */
+};
+
+/* The state of a search for the revision at time_s. */
 struct backup_time_search {
     int64_t time_s;
-    struct backup_located_mark before;  /* the latest mark at or before time_s */
-    struct backup_located_mark after;   /* the earliest mark after it */
-    struct backup_located_mark bracket; /* the first mark of the bracket */
-    int64_t bracket_end;                /* the revision of its second mark */
+    struct backup_located_mark before; /* the latest mark at or before time_s */
+    struct backup_located_mark after;  /* the earliest mark after it */
+    struct backup_bracket bracket;
+    struct backup_bracket agreed; /* the same, from the segments without clock skew */
+    bool has_clock_skew;          /* in any segment that was added */
     /* the lowest revision of any mark after time_s + BACKUP_TIME_PRECISION_S; 0: none */
     int64_t lowest_later;
-    int64_t conflict; /* another bracket has this revision: a clock was wrong; 0: none */
 };
 
 /* Returns true if the marks of l->segments[i] may be relevant to `time_s`. */
@@ -86,7 +92,7 @@ bool backup_time_is_near(const struct backup_list *l, size_t i, int64_t time_s);
 /* Adds the marks of a verified object.  The search begins zeroed, with time_s set. */
 void backup_time_search_add(struct backup_time_search *s, const struct backup_segment *object,
                             const struct backup_header *header);
-/* Returns the mark that gives the revision at time_s.  `l` lists the whole timeline.
+/* Returns the mark that gives the revision at time_s.  `l` is the listing for that time.
  * ERR_NOT_FOUND: the marks do not determine it; `error` shows the neighbors. */
 MUST_USE int backup_time_search_finish(const struct backup_time_search *s,
                                        const struct backup_list *l, struct backup_located_mark *out,

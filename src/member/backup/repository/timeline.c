@@ -92,6 +92,12 @@ static const struct backup_timeline_info *root_of(const struct backup_timeline_i
 
 /* ---- choosing ---- */
 
+static bool has_grown(const struct backup_timeline_info *parent, const struct backup_origin *child)
+{
+    return parent->revision > child->parent_end_revision ||
+           (parent->revision == child->parent_end_revision && parent->time_s > child->parent_end_s);
+}
+
 /* Returns true if `other` received objects after `newest` began. A child records the end of its
  * parent, so that case does not depend on two clocks agreeing. */
 static bool was_written_after(const struct backup_timeline_info *other,
@@ -105,10 +111,23 @@ static bool was_written_after(const struct backup_timeline_info *other,
     if (!backup_timeline_is_same(other->timeline, o->parent) || o->parent_end_revision == 0) {
         return other->time_s > o->time_s;
     }
-    bool has_grown = other->revision > o->parent_end_revision ||
-                     (other->revision == o->parent_end_revision && other->time_s > o->parent_end_s);
-    return has_grown &&
+    return has_grown(other, o) &&
            (other->time_s > o->time_s || other->time_s > o->parent_end_s + LATE_UPLOAD_S);
+}
+
+/* Returns true if `other` is an ancestor of `newest`, and still ends where its child found it. Its
+ * last time may have been wrong. */
+static bool has_ended_at_child(const struct backup_timeline_info *timelines, size_t count,
+                               const struct backup_timeline_info *other,
+                               const struct backup_timeline_info *newest)
+{
+    for (const struct backup_timeline_info *child = newest, *parent;
+         (parent = backup_timeline_parent(timelines, count, child)) != NULL; child = parent) {
+        if (parent == other) {
+            return child->origin.parent_end_revision != 0 && !has_grown(parent, &child->origin);
+        }
+    }
+    return false;
 }
 
 static void timelines_describe(const struct backup_timeline_info *timelines, size_t count,
@@ -134,7 +153,7 @@ static bool is_conflicting(const struct backup_timeline_info *timelines, size_t 
                    other->timeline.number, newest->timeline.number);
         return true;
     }
-    if (was_written_after(other, newest)) {
+    if (was_written_after(other, newest) && !has_ended_at_child(timelines, count, other, newest)) {
         buf_printf(error,
                    "timeline %" PRIu32 " was written after timeline %" PRIu32
                    " began, as happens after a test restore",

@@ -20,6 +20,9 @@ enum {
     BACKUP_NAME_BYTES = 160, /* of an object name, including the NUL */
     BACKUP_TIMELINES_MAX = 9999,
     BACKUP_RFC3339_BYTES = 21, /* 2026-12-19T18:00:00Z and a NUL */
+    BACKUP_DAY_S = 24 * 3600,
+    BACKUP_CLOCK_TOLERANCE_S = 3600,           /* of two clocks that differ by more, one is wrong */
+    BACKUP_BASE_STEP_MAX_S = 2 * BACKUP_DAY_S, /* between the base backups of a running cluster */
 };
 /* Highest revision accepted in a name. A forged higher one would push the start revision of a
  * restored cluster out of range. */
@@ -117,9 +120,22 @@ struct backup_listed_base {
     struct backup_base name; /* name.piece is the number of listed pieces */
     int64_t bytes;           /* stored size of the listed pieces */
     bool is_rejected;        /* it failed verification */
+    bool is_verified;        /* retention has read it, with either result */
 };
 
-/* Returns true if all pieces are listed. */
+/* Returns true if only the directory of the base backup is known, not its pieces. */
+static inline bool backup_is_unlisted(const struct backup_listed_base *base)
+{
+    return base->name.piece_count == 0;
+}
+
+/* Returns true if the times of two consecutive base backups show no clock jump or long outage. */
+static inline bool backup_step_is_regular(int64_t earlier_s, int64_t later_s)
+{
+    return later_s >= earlier_s && later_s - earlier_s <= BACKUP_BASE_STEP_MAX_S;
+}
+
+/* Returns true unless a listing has shown that pieces are missing. */
 static inline bool backup_is_complete(const struct backup_listed_base *base)
 {
     return base->name.piece == base->name.piece_count;
@@ -148,6 +164,9 @@ struct backup_list {
     struct backup_distrust *distrusts;
     size_t distrust_count;
     size_t distrust_cap;
+    int64_t *unordered; /* revisions at which the clock went backward */
+    size_t unordered_count;
+    size_t unordered_cap;
 };
 
 /* Frees the arrays and leaves an empty list. */
@@ -173,6 +192,12 @@ struct backup_target {
     /* segment with the mark; `to` 0: a base backup has exactly that time */
     struct backup_segment mark_object;
 };
+
+/* Returns true for a time whose revision is not known yet. */
+static inline bool backup_target_is_unresolved(struct backup_target t)
+{
+    return t.kind == BACKUP_TO_TIME && t.revision == 0;
+}
 
 /* Parses "latest", a revision, or an absolute time such as 2026-12-19T22:44:03Z. A time may have an
  * offset or the compact form of object names. Returns ERR_INVALID with the reason in `error`. */

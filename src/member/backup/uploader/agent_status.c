@@ -28,6 +28,12 @@ static void add_uploader_problems(const struct backup_agent *b,
     add_if(r, BACKUP_CAUSE_UNRESTORABLE, b->monitor.presence_check.corruption);
     add_if(r, BACKUP_CAUSE_TIMELINE_CONFLICT, b->monitor.presence_check.conflict);
     add_if(r, BACKUP_CAUSE_OBJECT_REJECTED, b->monitor.presence_check.rejected);
+    add_if(r, BACKUP_CAUSE_RETENTION_OVERDUE, b->prune.problem);
+    if (b->repo.clock_skew_s != 0) {
+        add_if(r, BACKUP_CAUSE_CLOCK_SKEW,
+               b->repo.clock_skew_s > 0 ? "the repository's clock is the later one"
+                                        : "the repository's clock is the earlier one");
+    }
     if (st->lacks_key) {
         backup_report_add(r, BACKUP_CAUSE_KEY_MISSING, SLICE_NULL);
     }

@@ -42,7 +42,8 @@ enum {
      * UPLOADER_LOG_BYTES and the size of the last base backup. */
     UPLOADER_LOG_OBJECTS = 10000,
     UPLOADER_LOG_BYTES = 64 << 20,
-    UPLOADER_BASE_AGE_S = 24 * 3600,
+    UPLOADER_BASE_AGE_S = BACKUP_DAY_S,
+    UPLOADER_CLOCK_BASE_MS = 600000, /* limits the base backups of a clock that keeps jumping */
     UPLOADER_NO_SPACE_MS = 10000, /* initial backoff of base backups when the repository is full */
     UPLOADER_NO_SPACE_MAX_MS = 600000,
     UPLOADER_ERROR_LOG_MS = 300000,
@@ -52,6 +53,8 @@ enum {
     UPLOADER_PASSIVE_MS = 30000,     /* between searches on a standby member */
     UPLOADER_CANDIDATES_MAX = 4,  /* timelines that are compared, of this cluster and of others */
     UPLOADER_HEAD_READS_MAX = 64, /* invalid objects that are skipped to find the head */
+    UPLOADER_COMPARE_SEGMENTS = 1 << 17, /* the search for a shared revision ends beyond this */
+    UPLOADER_UNORDERED_S = 600,          /* a clock that goes back further is recorded */
     UPLOADER_COMPARE_REVISIONS = 20000,
     UPLOADER_DIGEST_REVISIONS = 1024, /* extra revisions in the first digest */
     UPLOADER_CREATOR_WAITS_MAX = 8,   /* seconds for another member to finish creating a timeline */
@@ -118,7 +121,7 @@ struct uploader_search {
     size_t foreign_tried;
     bool has_failed; /* a request failed while this member was not the uploader */
     const struct backup_timeline_info *candidate;
-    bool lists_whole_log;
+    size_t earlier_bases; /* as in struct backup_lister */
     struct backup_lister lister;
     struct backup_read read;
     size_t head_at; /* index into lister.list.segments */
@@ -207,6 +210,7 @@ struct backup_uploader {
     unsigned segment_waits; /* the same, while it has no segment */
     uint64_t vanished_id;
     bool lacks_key;
+    int64_t unordered_rev; /* of the last `unordered` record that was stored */
     char timeline_note[OBJSTORE_ERROR_BYTES];
     uint64_t timeline_note_ms;
     bool lacks_parent_writes;        /* see backup_uploader_stats */
@@ -229,6 +233,7 @@ struct backup_uploader {
     uint64_t log_segments;
     int64_t base_s;
     int64_t base_rev;
+    uint64_t next_clock_base_ms;    /* earliest base backup for a clock that went backward */
     uint64_t base_corruption_count; /* bolt_corruption.detected when that base backup began */
     int64_t base_bytes;
 
@@ -371,6 +376,8 @@ void uploader_marks_schedule(struct backup_uploader *s);
 /* Starts the read for a time mark and arms the timer again. */
 void uploader_on_mark_timer(struct env_timer *t);
 /* uploader_base.c */
+/* Requests a run of retention as of now_s. */
+void uploader_prune(struct backup_uploader *s, int64_t now_s);
 /* Returns true if a new base backup should start now. */
 bool uploader_base_is_due(const struct backup_uploader *s);
 /* Advances the vote at `revision`. Returns false if it is lost; the next one may begin at

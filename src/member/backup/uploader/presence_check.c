@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/bytes.h"
 #include "base/err.h"
 #include "base/log.h"
 
@@ -262,6 +263,8 @@ static void on_listed(struct backup_lister *lister)
     } else if (backup_plan_make(&lister->list, lister->target, &r->plan, &error) != 0) {
         plan_failed(a, &error);
     } else {
+        size_t older = u64_min((size_t)(base - lister->list.bases), PRESENCE_CHECK_RESULTS_MAX - 1);
+        a->recent_revision = (base - older)->name.revision;
         memcpy(r->rejected, lister->rejected, sizeof(r->rejected));
         r->reads_all = !r->is_extra &&
                        r->plan.part_count + base->name.piece_count <= SMALL_OBJECTS &&
@@ -340,6 +343,7 @@ static void run_start(struct backup_presence_check *a,
     if (position->timeline_id != a->run.position.timeline_id) {
         backup_chain_deinit(&a->verified);
         a->oldest_s = 0;
+        a->recent_revision = 0;
     }
     a->is_busy = true;
     a->run = (struct presence_check_run){.position = *position, .start_ms = now_ms(a)};

@@ -94,6 +94,7 @@ struct backup_presence_check {
     uint64_t base_ms;             /* when the uploader's base backup was first checked */
     uint64_t timelines_hash;      /* of the probe's timelines at the previous run */
     uint32_t followed_timeline;   /* newest timeline that made the uploader restart */
+    int64_t recent_revision;      /* of one of the last PRESENCE_CHECK_RESULTS_MAX base backups */
     bool is_reading_results;
     uint64_t results_start_ms;
     struct backup_uploader_position results_position;

@@ -139,6 +139,25 @@ static void results_list(struct backup_presence_check *a, const char *after)
     objstore_list(a->repo->store, prefix, after, false, &a->call);
 }
 
+/* Records are never deleted, so only the first listing has all of them. A verification that ends
+ * now may have begun a few base backups ago. */
+static void results_list_new(struct backup_presence_check *a)
+{
+    struct backup_uploader_stats stats;
+    char after[BACKUP_NAME_BYTES];
+    backup_uploader_stats(a->uploader, &stats);
+    if (a->newest.time_s > stats.now_s + CLOCK_SLACK_S) { /* the clock went backward */
+        a->newest = (struct backup_verify_record){0};
+        a->equal_s = a->intact_s = 0;
+        a->verification_ms = 0;
+    }
+    struct backup_verify_record first = {.revision = a->newest.revision < a->recent_revision
+                                                         ? a->newest.revision
+                                                         : a->recent_revision};
+    backup_verify_record_name(&a->results_position.timeline, &first, after);
+    results_list(a, after);
+}
+
 void presence_check_results_step(struct backup_presence_check *a,
                                  const struct backup_uploader_position *position)
 {
@@ -154,5 +173,5 @@ void presence_check_results_step(struct backup_presence_check *a,
     a->result_count = 0;
     a->result_at = 0;
     a->accepted = (struct backup_verify_record){0};
-    results_list(a, NULL);
+    results_list_new(a);
 }

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Deletes expired backups according to the retention policy (backup/repository/retention.h), after
- * each new base backup.
+ * each new base backup and after a takeover.
  *
  * Pruning processes this cluster's timeline first, then its ancestors:
  *
@@ -10,15 +10,16 @@
  * A deletion is justified by the next base backup that stays and by the newest two. An invalid one
  * is left alone and treated as absent, and the policy is applied again.
  *
- * Objects are deleted one at a time, BACKUP_PRUNE_PAUSE_MS apart. Segments are deleted newest
- * first, so the rest still follows its base backup without a gap. A base backup is deleted from its
- * last piece, so it is incomplete at once. Any failure ends the run, and the next base backup
+ * Objects are deleted one at a time, BACKUP_PRUNE_PAUSE_MS apart. Segments are listed
+ * and deleted oldest first, so a run costs only as much as it deletes. A base backup is deleted from
+ * its last piece, so it is incomplete at once. Any failure ends the run, and the next base backup
  * starts it again.
  *
  * Invariants:
  * - I1: Only listed objects of this timeline and of its verified ancestors are deleted.
  * - I2: Nothing is deleted before this timeline has BACKUP_RETAINED_BASES_MIN valid base backups.
  * - I3: Ancestors are left alone while `latest` is ambiguous, because one may still be in use.
+ * - I4: Nothing is deleted while this member's clock differs from the repository's.
  *
  * Thread: main.
  * See test/unit/backup/prune_test.c.
@@ -39,6 +40,7 @@ struct backup_prune {
     /* Out. */
     uint64_t removed;
     bool is_busy;
+    char problem[OBJSTORE_ERROR_BYTES]; /* why retention is overdue, or "" */
     /* Private. */
     struct env_timer timer;
     struct objstore_call call;
@@ -47,16 +49,22 @@ struct backup_prune {
     uint64_t own_id;
     int64_t now_s;
     bool includes_ancestors;
-    bool was_denied;
+    bool has_failed; /* the previous run */
+    struct backup_lister own;
+    struct backup_lister ancestor;
     /* The timeline that is being pruned. */
-    const struct backup_timeline_info *current;
-    struct backup_lister lister;
-    bool *expired;  /* per listed base backup */
-    bool *verified; /* per listed base backup */
-    int64_t log_to;
-    int64_t log_before_s; /* segments that end at log_to expire only if they are older */
-    size_t base_at;
-    uint32_t piece_at; /* verifying: the last piece read; deleting: the next one, 0 for the last */
+    struct backup_lister *current; /* one of the two above */
+    const struct backup_timeline_info *info;
+    struct backup_age child_age;
+    struct backup_expiry expiry;
+    struct objstore_call page; /* its oldest segments */
+    bool has_page;
+    size_t page_at;
+    struct backup_base deleting; /* the next piece to delete; piece 0: none */
+    /* The base backup that is being verified. */
+    struct backup_listed_base *verifying;
+    struct backup_timeline verifying_timeline;
+    uint32_t verified_pieces;
 };
 
 /* Starts pruning the timeline with this ID, unless a run is in progress or the policy keeps

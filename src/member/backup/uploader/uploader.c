@@ -73,6 +73,7 @@ static void state_reset(struct backup_uploader *s)
     s->cut_ms = 0;
     s->has_read_clock = false;
     s->lacks_key = false;
+    s->unordered_rev = 0;
     s->lost_votes = 0;
     s->vote_ms = 0;
     s->vote = UPLOADER_VOTE_DUE;
@@ -270,6 +271,46 @@ static void on_segment_put(struct objstore_call *c)
     uploader_step(s);
 }
 
+static void on_unordered_put(struct objstore_call *c)
+{
+    struct backup_uploader *s = c->arg;
+    rcbuf_unref(s->segment.object);
+    s->segment.object = NULL;
+    c->err = c->err == ERR_EXISTS ? 0 : c->err;
+    if (uploader_call_finish(s)) {
+        s->unordered_rev = s->rev;
+        s->is_flush_requested = true;
+    }
+    uploader_step(s);
+}
+
+/* Returns true if the segment would sort well before an older object of its revision, where a
+ * listing could skip it (backup/repository/log_range.h). */
+static bool segment_is_unordered(const struct backup_uploader *s, const struct backup_segment *name)
+{
+    const struct backup_base *open = &s->base.writer.name;
+    int64_t limit_s = name->time_s + UPLOADER_UNORDERED_S;
+    return name->from == name->to &&
+           (s->point_s > limit_s || (s->base_rev == name->to && s->base_s > limit_s) ||
+            (s->base.is_open && open->revision == name->to && open->time_s > limit_s));
+}
+
+/* If the segment needs an `unordered` record, stores that instead. It is then built again. */
+static void segment_put(struct backup_uploader *s)
+{
+    struct backup_segment_writer *m = &s->segment;
+    char name[BACKUP_NAME_BYTES];
+    if (segment_is_unordered(s, &m->name) && s->unordered_rev != s->rev) {
+        rcbuf_unref(m->object);
+        m->object = rcbuf_from(SLICE_LIT(""));
+        backup_unordered_name(&s->timeline, s->rev, name);
+        uploader_put(s, name, m->object, on_unordered_put);
+        return;
+    }
+    backup_segment_name(&s->timeline, &m->name, name);
+    uploader_put(s, name, m->object, on_segment_put);
+}
+
 static void segment_run(struct env_job *job)
 {
     struct backup_uploader *s = container_of(job, struct backup_uploader, job);
@@ -299,9 +340,7 @@ static void segment_done(struct env_job *job)
     m->view = NULL;
     s->is_busy = false;
     if (s->job_err == 0) {
-        char name[BACKUP_NAME_BYTES];
-        backup_segment_name(&s->timeline, &m->name, name);
-        uploader_put(s, name, m->object, on_segment_put);
+        segment_put(s);
         return;
     }
     rcbuf_unref(m->object); /* set if only the encryption failed */
@@ -331,6 +370,7 @@ static void times_prepare(struct backup_uploader *s, struct backup_segment_write
     int64_t newest = m->newest;
     s->log_marks_ms = backup_marks_fill(&s->marks, s->marks_sent_ms, uploader_clock_offset_ms(s),
                                         &m->newest, &m->header);
+    m->header.has_clock_skew = s->options.repo->clock_skew_s != 0;
     m->is_partial = m->newest < newest;
     m->now_s = m->is_partial
                    ? m->header.marks[m->header.mark_count - 1].time_s

@@ -105,8 +105,8 @@ struct backup_uploader_options {
     uint32_t piece_bytes;        /* as in struct backup_base_writer */
     const char *snap_dir;        /* the member's snap directory; borrowed */
     uint64_t copy_above_bytes;   /* a larger file is always copied first; 0: never */
-    /* Called to apply retention when a base backup is complete or the repository is full. now_s is
-     * the repository's time. May be NULL. */
+    /* Called to apply retention after a base backup or a takeover, or if the repository is full.
+     * now_s is the repository's time. May be NULL. */
     void (*prune)(void *arg, uint64_t timeline_id, int64_t now_s);
     void *arg;
     const struct cms_recipients *recipients; /* NULL: objects are not encrypted */

@@ -33,15 +33,27 @@ static bool base_may_be_corrupt(const struct backup_uploader *s)
     return d.detected > s->base_corruption_count && d.missing == 0 && d.repairable == 0;
 }
 
+static bool base_is_in_future(const struct backup_uploader *s)
+{
+    return s->base_s > uploader_repo_time_s(s) + BACKUP_CLOCK_TOLERANCE_S;
+}
+
+/* Restores find a time by the base backups, so a clock that went backward needs a new one too. */
+static bool base_is_outdated(const struct backup_uploader *s)
+{
+    int64_t max_age_s =
+        s->options.base_max_age_s != 0 ? s->options.base_max_age_s : UPLOADER_BASE_AGE_S;
+    return uploader_repo_time_s(s) - s->base_s >= max_age_s ||
+           (base_is_in_future(s) && uploader_now_ms(s) >= s->next_clock_base_ms);
+}
+
 bool uploader_base_is_due(const struct backup_uploader *s)
 {
     uint64_t bytes = (uint64_t)s->base_bytes > UPLOADER_LOG_BYTES ? (uint64_t)s->base_bytes
                                                                   : (uint64_t)UPLOADER_LOG_BYTES;
-    bool is_wanted =
-        !s->has_log || !s->has_base || base_may_be_corrupt(s) ||
-        s->log_segments >= UPLOADER_LOG_OBJECTS || s->log_bytes >= bytes ||
-        uploader_repo_time_s(s) - s->base_s >=
-            (s->options.base_max_age_s != 0 ? s->options.base_max_age_s : UPLOADER_BASE_AGE_S);
+    bool is_wanted = !s->has_log || !s->has_base || base_may_be_corrupt(s) ||
+                     s->log_segments >= UPLOADER_LOG_OBJECTS || s->log_bytes >= bytes ||
+                     base_is_outdated(s);
     /* Without its source, a standby takes one only if nothing else can restore its data (R3). */
     bool is_last_resort =
         !s->has_base &&
@@ -176,10 +188,10 @@ static void base_start(struct backup_uploader *s)
                                    .raft_index = m->header.index};
 }
 
-static void prune_request(struct backup_uploader *s)
+void uploader_prune(struct backup_uploader *s, int64_t now_s)
 {
     if (s->options.prune != NULL && !s->is_stopping) { /* pruning has already stopped */
-        s->options.prune(s->options.arg, s->timeline_id, uploader_repo_time_s(s));
+        s->options.prune(s->options.arg, s->timeline_id, now_s);
     }
 }
 
@@ -187,6 +199,9 @@ static void base_complete(struct backup_uploader *s)
 {
     const struct uploader_base *i = &s->base;
     ensure(i->is_open && i->piece == NULL && i->writer.name.piece == i->writer.name.piece_count);
+    if (i->writer.name.time_s < s->base_s) {
+        s->next_clock_base_ms = uploader_now_ms(s) + UPLOADER_CLOCK_BASE_MS;
+    }
     s->base_s = i->writer.name.time_s;
     s->base_rev = i->writer.name.revision;
     s->base_corruption_count = i->corruption_count;
@@ -202,7 +217,7 @@ static void base_complete(struct backup_uploader *s)
              LOG_U64("compressed-bytes", i->bytes), LOG_U64("parts", i->writer.name.piece_count),
              LOG_NS("took", (uploader_now_ms(s) - i->start_ms) * 1000000));
     uploader_base_release(s);
-    prune_request(s);
+    uploader_prune(s, uploader_repo_time_s(s));
 }
 
 /* Schedules the uploaded pieces for deletion. Retention would delete them only after a day. */
@@ -240,7 +255,7 @@ void uploader_on_no_space(struct backup_uploader *s)
                  LOG_U64("total-parts", i->writer.name.piece_count));
         base_abandon(s);
     }
-    prune_request(s);
+    uploader_prune(s, uploader_repo_time_s(s));
 }
 
 static void on_abandoned_deleted(struct objstore_call *c)

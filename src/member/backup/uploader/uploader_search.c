@@ -341,7 +341,7 @@ static const struct backup_timeline_info *candidate_pop(struct backup_uploader *
 static void candidate_next(struct backup_uploader *s)
 {
     s->search.candidate = candidate_pop(s);
-    s->search.lists_whole_log = false;
+    s->search.earlier_bases = 0;
     if (s->search.candidate != NULL) {
         state_set(s, UPLOADER_LIST_CANDIDATE);
     } else if (s->term == 0) {
@@ -431,7 +431,7 @@ static void candidate_list(struct backup_uploader *s)
     f->lister = (struct backup_lister){.store = s->options.repo->store,
                                        .timeline = f->candidate->timeline,
                                        .target = {.kind = BACKUP_LATEST},
-                                       .lists_whole_log = f->lists_whole_log,
+                                       .earlier_bases = f->earlier_bases,
                                        .repo = is_continuable(s) ? s->options.repo : NULL,
                                        .timeline_id = f->candidate->id,
                                        .call.timeout_ms = UPLOADER_CALL_TIMEOUT_MS,
@@ -601,6 +601,11 @@ static void timeline_continue(struct backup_uploader *s)
     activate(s);
     log_info("resuming backup", LOG_STR("repository", s->options.repo->store->url),
              LOG_I64("revision", s->rev));
+    if (s->has_base) {
+        /* Finishes the run of the previous uploader, or finds out why it failed. */
+        int64_t now_s = uploader_repo_time_s(s);
+        uploader_prune(s, s->base_s < now_s ? s->base_s : now_s);
+    }
 }
 
 /* ---- the decision ---- */
@@ -687,6 +692,15 @@ static bool awaits_first_segment(const struct backup_uploader *s)
            age_s < UPLOADER_YOUNG_S && s->segment_waits < UPLOADER_CREATOR_WAITS_MAX;
 }
 
+/* Returns true if older segments may show where the two histories diverge. */
+static bool needs_older_log(const struct uploader_search *f)
+{
+    const struct backup_list *l = &f->lister.list;
+    return f->earlier_bases == 0 ||
+           (f->comparison.shared_revision == 0 && f->earlier_bases < l->base_count &&
+            l->segment_count < UPLOADER_COMPARE_SEGMENTS);
+}
+
 void uploader_search_decide(struct backup_uploader *s)
 {
     struct uploader_search *f = &s->search;
@@ -712,8 +726,8 @@ void uploader_search_decide(struct backup_uploader *s)
         s->segment_waits++;
         s->retry_ms = uploader_now_ms(s) + UPLOADER_RETRY_MS;
         state_set(s, UPLOADER_LIST_TIMELINES);
-    } else if (!f->lists_whole_log) {
-        f->lists_whole_log = true; /* to find where the two histories diverge */
+    } else if (needs_older_log(f)) {
+        f->earlier_bases = 2 * f->earlier_bases + 1;
         state_set(s, UPLOADER_LIST_CANDIDATE);
     } else if (is_related_now || shares_history(s) || has_replaced(s) ||
                (is_own && has_wrong_data(s))) {

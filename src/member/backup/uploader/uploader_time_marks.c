@@ -7,6 +7,7 @@
  */
 #include "backup/uploader/internal.h"
 #include "base/err.h"
+#include "base/log.h"
 
 enum {
     READ_MS_MAX = 1000,  /* a slower read does not show when the revision was reached */
@@ -16,6 +17,21 @@ enum {
 };
 
 /* ---- the repository's clock ---- */
+
+static void skew_update(struct backup_uploader *s)
+{
+    struct backup_repo *repo = s->options.repo;
+    struct env_clock *clock = s->options.env->clock;
+    int64_t skew_s = uploader_repo_time_s(s) - clock->ops->wall_ns(clock) / 1000000000;
+    bool is_tolerated = skew_s >= -BACKUP_CLOCK_TOLERANCE_S && skew_s <= BACKUP_CLOCK_TOLERANCE_S;
+    if (!is_tolerated && repo->clock_skew_s == 0) {
+        log_warn("the clocks of this member and the backup repository differ by more than an hour; "
+                 "no backup is deleted until the wrong one is corrected",
+                 LOG_STR("repository", repo->store->url),
+                 LOG_I64("repository-ahead-seconds", skew_s));
+    }
+    repo->clock_skew_s = is_tolerated ? 0 : skew_s;
+}
 
 /* The repository read its clock during the request and rounded it down, which bounds the offset.
  * The lowest upper bound is kept: with it no time is too early, so no restore is late. */
@@ -29,6 +45,7 @@ void uploader_clock_update(struct backup_uploader *s, int64_t time_ms)
         s->clock_offset_ms = highest;
         s->clock_seen_ms = now;
     }
+    skew_update(s);
 }
 
 int64_t uploader_clock_offset_ms(const struct backup_uploader *s)
