@@ -60,7 +60,7 @@ struct bucket_call {
     enum outcome outcome;
     char name[LIMIT_OBJECT_NAME_BYTES + 1];
     char after[LIMIT_OBJECT_NAME_BYTES + 2];
-    bool dirs_only;
+    enum objstore_scope scope;
     struct rcbuf *body;
 };
 
@@ -192,11 +192,12 @@ static void respond_list(struct sim_bucket *b, const struct bucket_call *k, stru
         }
         (void)snprintf(entry_name, sizeof(entry_name), "%s", t->name);
         char *slash = strchr(entry_name + strlen(prefix), '/');
-        if (k->dirs_only && slash != NULL) {
+        bool is_dir = k->scope != OBJSTORE_RECURSIVE && slash != NULL;
+        if (is_dir) {
             slash[1] = '\0';
         }
-        if ((!k->dirs_only || slash != NULL) && strcmp(entry_name, last) > 0) {
-            (void)objstore_result_add_entry(c, entry_name, k->dirs_only ? 0 : t->bytes->len);
+        if (is_dir == (k->scope == OBJSTORE_DIRS) && strcmp(entry_name, last) > 0) {
+            (void)objstore_result_add_entry(c, entry_name, is_dir ? 0 : t->bytes->len);
             memcpy(last, entry_name, sizeof(last));
         }
     }
@@ -314,12 +315,12 @@ static void bucket_get(struct objstore *o, const char *name, struct objstore_cal
     call_begin(call_create(o, VERB_GET, name), c);
 }
 
-static void bucket_list(struct objstore *o, const char *prefix, const char *after, bool dirs_only,
-                        struct objstore_call *c)
+static void bucket_list(struct objstore *o, const char *prefix, const char *after,
+                        enum objstore_scope scope, struct objstore_call *c)
 {
     struct bucket_call *k = call_create(o, VERB_LIST, prefix);
     (void)snprintf(k->after, sizeof(k->after), "%s", after == NULL ? "" : after);
-    k->dirs_only = dirs_only;
+    k->scope = scope;
     call_begin(k, c);
 }
 

@@ -9,6 +9,7 @@ import pytest
 
 from backups import put, repository, run_backup, server
 from cairn_test import until
+from shell_restore import bootstrapped, lose_all, restore_lost, value
 from tiny_s3 import KEYS, TinyS3
 
 VERSION_1 = ('list-type', 'start-after', 'continuation-token')
@@ -36,7 +37,7 @@ SERVERS = {
     'ignores the prefix': ({'ignored_parameters': ['prefix']}, 'prefix'),
     'ignores the delimiter': ({'ignored_parameters': ['delimiter']}, 'delimiter'),
     'no IsTruncated': ({'edit_listing': without('IsTruncated', 'NextContinuationToken')}, 'IsTruncated'),
-    'reverse order': ({'edit_listing': reverse}, 'order'),
+    'reverse order': ({'edit_listing': reverse}, None),
     'incomplete body': ({'page_size': 1000, 'edit_listing': lambda xml: xml[:600]}, 'ends early'),
 }
 
@@ -70,6 +71,35 @@ def test_s3_listing_is_complete_or_an_error(t):
         for out, err, rc in get, check:
             assert rc != 0 and 'verified' not in out and text in err and 'ListObjectsV2' in err, (name, out, err)
         assert not (t.dir / f'{name}.db').exists()
+
+
+def test_restore_from_a_server_that_lists_in_upload_order(t):
+    s3 = TinyS3(t)
+    s3.sorts = False
+    c = bootstrapped(t, 1, CAIRN_BACKUP_TO=s3.url, CAIRN_BACKUP_INTERVAL='1s', **KEYS)
+    c.ctl('backup', 'wait')
+    s3.objects.update({f'prod/restore-{n * 10 ** 9:019}': b'' for n in (4, 8, 6, 2)})
+    s3.page_size = 3
+    restore_lost(lose_all(c))
+    assert value(c) == 'old' and c.json('get', 'k')['header']['revision'] == 10 ** 10
+    assert not [path for _, path, _ in s3.requests if re.search('prefix=prod%2F(&|$)', path) and 'delimiter' not in path]
+
+
+def test_a_name_out_of_order_hides_no_segment(t):
+    """A distrust record sorts after the segments that are uploaded later. It may be the last name of a page."""
+    s3 = TinyS3(t)
+    s = server(t, s3.url)
+    s.env = KEYS
+    s.start()
+    for i in range(4):
+        revision = put(s, f'k{i}')
+    s.stop()
+    objects = sorted(s3.objects.items())
+    s3.sorts, s3.page_size = False, 2
+    for i, (name, _) in enumerate(objects):
+        if '/log/' in name:
+            s3.objects = dict([*objects[:i], (name.rpartition('/')[0] + '/last', b''), *objects[i:]])
+            assert f'restored revision {revision} ' in run_backup(t, 'get', f'{i}.db', s3.url, env=KEYS)[0]
 
 
 def test_a_broken_link_does_not_hide_objects(t):

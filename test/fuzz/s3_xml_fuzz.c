@@ -14,7 +14,7 @@ static void page_check(struct slice xml, struct s3_list_page *page)
         for (size_t i = 0; i < result.count; i++) {
             char *name = result.entries[i].name;
             ensure(strcmp(name, i == 0 ? page->after : result.entries[i - 1].name) > 0);
-            if (page->dirs_only) {
+            if (page->scope == OBJSTORE_DIRS) {
                 ensure(name[strlen(name) - 1] == '/');
                 continue; /* a trailing slash is not valid in an object name */
             }
@@ -29,9 +29,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct slice xml = slice_make(data, size);
     struct s3_list_page files = {.prefix = "p/", .parent = "", .after = "a"};
-    struct s3_list_page directories = {.prefix = "", .parent = "", .after = "", .dirs_only = true};
+    struct s3_list_page directories = {
+        .prefix = "", .parent = "", .after = "", .scope = OBJSTORE_DIRS};
+    struct s3_list_page unsorted = {
+        .prefix = "p/", .parent = "", .after = "a", .scope = OBJSTORE_FILES, .reads_all = true};
     struct s3_error error;
     page_check(xml, &files);
+    page_check(xml, &unsorted);
     page_check(xml, &directories);
     s3_xml_parse_error(xml, &error);
     for (const char *c = error.message; *c != '\0'; c++) {

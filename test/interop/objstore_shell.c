@@ -79,7 +79,9 @@ static bool start_command(char *line, struct objstore_call *c)
         objstore_remove(store, name, c);
     } else if (strcmp(verb, "list") == 0) {
         const char *after = next_token(&line);
-        objstore_list(store, name, after, strcmp(next_token(&line), "folders") == 0, c);
+        objstore_list(
+            store, name, after,
+            strcmp(next_token(&line), "folders") == 0 ? OBJSTORE_DIRS : OBJSTORE_RECURSIVE, c);
     } else {
         return false;
     }

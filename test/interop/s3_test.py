@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests S3 repositories (src/network/objstore) against moto, MinIO and SeaweedFS.
+"""Tests S3 repositories (src/network/objstore) against moto, MinIO, SeaweedFS and rclone.
 
-moto verifies signatures and runs with and without TLS. MinIO and SeaweedFS are taken from PATH, or installed from
+moto verifies signatures and runs with and without TLS. The others are taken from PATH, or installed from
 conda-forge if micromamba is available.
 """
 import http.client
@@ -14,11 +14,14 @@ import sys
 import time
 
 import conda
-from backups import snapshot_restore
+from backups import run_backup, snapshot_restore
 from cairn_test import HANG_S, PROXY_ENV, ROOT, Skip, environment, free_port, until
+from shell_restore import bootstrapped, lose_all, restore_lost, value
 
 HERE = pathlib.Path(__file__).resolve().parent
 INSTALL_S = 600
+LOCK_RULE = ('<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>'
+             '<Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>')
 
 
 def run(cmd):
@@ -91,12 +94,22 @@ def minio(t):
     return store.wait_ready()
 
 
-def seaweedfs(t):
+def rclone(t):
+    store = RealStore(t)
+    (t.dir / 'rclone/backups').mkdir(parents=True)
+    program = conda.install(t.build, 'rclone', 'rclone') / 'rclone'  # Debian's has no `serve s3`
+    store.serve([program, 'serve', 's3', 'rclone', f'--addr=127.0.0.1:{store.port}', f'--auth-key={store.KEY},{store.SECRET}'],
+                HOME=str(t.dir))
+    return store.wait_ready()
+
+
+def seaweedfs(t, object_lock=False):
     store, filer = RealStore(t), free_port()
     (t.dir / 'weed').mkdir()
     (t.dir / 's3.json').write_text(json.dumps({'identities': [
         {'name': 'cairn', 'credentials': [{'accessKey': store.KEY, 'secretKey': store.SECRET}],
-         'actions': ['Admin', 'Read', 'Write', 'List']}]}))
+         'actions': ['Admin', 'Read', 'Write', 'List']},
+        *([{'name': 'anonymous', 'actions': ['Admin']}] if object_lock else [])]}))
     ports = {'s3.port': store.port, 'filer.port': filer, 'master.port': free_port(), 'volume.port': free_port()}
     ports.update({f'{name}.grpc': free_port() for name in list(ports)})
     weed = conda_program(t, 'weed', 'seaweedfs')
@@ -108,8 +121,13 @@ def seaweedfs(t):
 
     def create_bucket():
         try:
-            c = http.client.HTTPConnection('127.0.0.1', filer, timeout=HANG_S)
-            c.request('POST', '/buckets/backups/')
+            c = http.client.HTTPConnection('127.0.0.1', store.port if object_lock else filer, timeout=HANG_S)
+            if object_lock:
+                c.request('PUT', '/backups', headers={'x-amz-bucket-object-lock-enabled': 'true'})
+                c.getresponse().read()
+                c.request('PUT', '/backups?object-lock', LOCK_RULE)
+            else:
+                c.request('POST', '/buckets/backups/')
             return c.getresponse().status < 300
         except OSError:
             return None
@@ -139,7 +157,7 @@ def check_pagination(store):
     names = [f'put log/{i:06} x' for i in range(1010)]
     assert store.request(*names) == ['ok'] * len(names)
     page = store.request('list log - files')[0].split()
-    assert len(page) == 1002 and page[-1] == '...' and page[-2] == 'log/000999:1', page[-3:]
+    assert len(page) == 1001 and page[-1] == '...' and page[-2] == 'log/000998:1', page[-3:]
     assert len(store.request('list log log/000999 files')[0].split()) == 11
 
 
@@ -207,3 +225,32 @@ def test_seaweedfs(t):
     check_operations(store)
     check_pagination(store)
     check_restore(t, store)
+
+
+def check_restore_command(t, store):
+    """Runs `backup check` and `cairnctl restore` twice, beside reservations that these servers list out of order."""
+    url = f's3://backups/prod?endpoint=http://127.0.0.1:{store.port}'
+    known = {'CAIRN_BACKUP_CREDENTIALS_FILE': str(store.credentials)}
+    c = bootstrapped(t, 1, CAIRN_BACKUP_TO=url, CAIRN_BACKUP_INTERVAL='1s', **known)
+    assert store.request(*(f'put restore-{n * 10 ** 9:019}{suffix} x' for n in (4, 2) for suffix in ('', '-m1'))) == ['ok'] * 4
+    for start in 6, 8:
+        c.ctl('backup', 'wait')
+        c.ctl('put', 'k', str(start))
+        c.ctl('backup', 'wait')
+        run_backup(t, 'check', url, f'--backup-auth-key-file={c.dir}/backup-auth.key', env=known)
+        restore_lost(lose_all(c))
+        assert value(c) == str(start) and c.json('get', 'k')['header']['revision'] == start * 10 ** 9
+
+
+def test_seaweedfs_with_object_lock(t):
+    store = seaweedfs(t, object_lock=True)
+    check_restore_command(t, store)
+    check_pagination(store)
+
+
+def test_rclone(t):
+    store = rclone(t)
+    check_restore_command(t, store)
+    store.request(*(f'put log/{i:06} x' for i in reversed(range(1010))))
+    detection, *pages = store.request('list log - files', 'list log - files', 'list log log/000999 files')
+    assert 'order' in detection and re.findall(r'log/(\d+)', ''.join(pages)) == [f'{i:06}' for i in range(1010)]

@@ -58,8 +58,8 @@ def fast_cluster(t, **kw):
     return cluster(t, interval_s=1, **kw)
 
 
-def run_backup(t, *args, ok=True):
-    return t.run([str(t.bin('cairnctl')), 'backup', *map(str, args)], ok=ok)
+def run_backup(t, *args, **options):
+    return t.run([str(t.bin('cairnctl')), 'backup', *map(str, args)], **options)
 
 
 def newest(t, url):

@@ -24,17 +24,22 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def rows(self, query):
-        """Returns (name, XML) for each object and common prefix that matches the query, in name order."""
+        """Returns (name, XML) for each object and common prefix that matches the query, in the server's order."""
         prefix, rows = query.get('prefix', ''), {}
         after = query.get('continuation-token', query.get('start-after', ''))
-        for name, body in sorted(self.server.objects.copy().items()):
-            if not name.startswith(prefix) or name <= after:
+        objects, skipped = list(self.server.objects.copy().items()), ''
+        if self.server.sorts:
+            objects, skipped = sorted(objects), after
+        for name, body in objects:
+            if not name.startswith(prefix) or name <= skipped:
                 continue
             if 'delimiter' in query and '/' in name[len(prefix):]:
                 name = name[:name.index('/', len(prefix)) + 1]
                 rows[name] = f'<CommonPrefixes><Prefix>{name}</Prefix></CommonPrefixes>'
             else:
                 rows[name] = f'<Contents><Key>{name}</Key><Size>{len(body)}</Size></Contents>'
+        if not self.server.sorts:
+            return list(rows.items())[list(rows).index(after) + 1 if after in rows else 0:]
         return [row for row in rows.items() if row[0] != query.get('continuation-token')]
 
     def listing(self, query):
@@ -64,6 +69,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.reply(204)
         elif not name:
             self.reply(200, self.listing(dict(urllib.parse.parse_qsl(url.query))))
+        elif name in self.server.archived:
+            self.reply(403, b"<Error><Code>InvalidObjectState</Code>"
+                            b"<Message>The operation is not valid for the object's storage class</Message></Error>")
         elif name in objects:
             self.reply(200, objects[name])
         else:
@@ -76,7 +84,8 @@ class TinyS3(http.server.ThreadingHTTPServer):
     """A running server. `reject(handler, body)` may return (status, body) to override the response.
 
     A listing has `page_size` names per page, ignores the query parameters in `ignored_parameters`, and is passed through
-    `edit_listing(xml)`.
+    `edit_listing(xml)`. Unless the server `sorts`, it lists like `rclone serve s3`: in upload order, and from the position of
+    start-after if that name exists. Objects whose names are in `archived` cannot be read.
 
     `certs` is a directory from tools/certs.sh and enables HTTPS.
     """
@@ -84,6 +93,7 @@ class TinyS3(http.server.ThreadingHTTPServer):
     def __init__(self, t, certs=None, host='127.0.0.1'):
         super().__init__((host, free_port()), Handler)
         self.objects, self.requests = {}, []
+        self.sorts, self.archived = True, set()
         self.reject = lambda handler, body: None
         self.page_size, self.ignored_parameters, self.edit_listing = 1000, (), lambda xml: xml
         self.endpoint = f'http{"s" if certs else ""}://{host}:{self.server_port}'

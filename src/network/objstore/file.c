@@ -148,12 +148,13 @@ static void file_get(struct objstore *o, const char *name, struct objstore_call 
     job_submit(job_create(store_of(o), name), file_task_get, c);
 }
 
-static void file_list(struct objstore *o, const char *parent, const char *after, bool dirs_only,
-                      struct objstore_call *c)
+static void file_list(struct objstore *o, const char *parent, const char *after,
+                      enum objstore_scope scope, struct objstore_call *c)
 {
     struct file_job *j = job_create(store_of(o), parent);
     (void)snprintf(j->task.after, sizeof(j->task.after), "%s", after == NULL ? "" : after);
-    j->task.dirs_only = dirs_only;
+    j->task.dirs_only = scope == OBJSTORE_DIRS;
+    j->task.files_only = scope == OBJSTORE_FILES;
     j->task.result.read_ahead = c->read_ahead;
     c->read_ahead = BUF_INIT;
     j->task.removes_stale_temps = store_of(o)->has_put;

@@ -208,7 +208,7 @@ static int item_visit(struct directory *f, size_t index)
     char full_name[LIMIT_OBJECT_NAME_BYTES + 2];
     (void)snprintf(full_name, sizeof(full_name), "%s%s%s", f->name, f->name[0] == '\0' ? "" : "/",
                    item);
-    if (!is_after_cursor(t, full_name, as_dir) || (t->dirs_only && !as_dir)) {
+    if (!is_after_cursor(t, full_name, as_dir) || (as_dir ? t->files_only : t->dirs_only)) {
         return 0;
     }
     int err = entry_stat(f, item);

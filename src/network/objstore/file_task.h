@@ -29,6 +29,7 @@ struct file_task {
     char name[LIMIT_OBJECT_NAME_BYTES + 2];
     char after[LIMIT_OBJECT_NAME_BYTES + 2]; /* list: start after this name */
     bool dirs_only;                          /* list: return only the direct subdirectories */
+    bool files_only;                         /* list: do not enter subdirectories */
     bool removes_stale_temps;    /* list: delete old temporary files of interrupted puts */
     uint64_t temp_id;            /* put: makes the temporary name unique */
     struct rcbuf *body;          /* put: holds a reference */

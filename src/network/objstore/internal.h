@@ -31,6 +31,11 @@ int objstore_result_fail(struct objstore_call *c, int err, const char *fmt, ...)
 /* Appends an entry with a copy of `name`. If the listing is full, sets has_more and returns
  * false. */
 bool objstore_result_add_entry(struct objstore_call *c, const char *name, uint64_t bytes);
+/* Inserts an entry in name order, unless it is present. A full listing keeps the lowest names, and
+ * has_more is set. */
+void objstore_result_insert_entry(struct objstore_call *c, const char *name, uint64_t bytes);
+/* Leaves the last of at least two entries to the next page, and sets has_more. */
+void objstore_result_defer_last(struct objstore_call *c);
 
 /* Returns an environment variable, or NULL if it is unset or empty. */
 const char *objstore_getenv(const struct objstore_options *o, const char *name);

@@ -118,6 +118,32 @@ bool objstore_result_add_entry(struct objstore_call *c, const char *name, uint64
     return true;
 }
 
+void objstore_result_defer_last(struct objstore_call *c)
+{
+    ensure(c->count > 1);
+    mem_free(c->entries[--c->count].name);
+    c->has_more = true;
+}
+
+void objstore_result_insert_entry(struct objstore_call *c, const char *name, uint64_t bytes)
+{
+    size_t at = c->count;
+    while (at > 0 && strcmp(c->entries[at - 1].name, name) > 0) {
+        at--;
+    }
+    if (at > 0 && strcmp(c->entries[at - 1].name, name) == 0) {
+        return;
+    }
+    if (c->count == LIMIT_OBJECT_NAMES && at < c->count) {
+        objstore_result_defer_last(c);
+    }
+    if (objstore_result_add_entry(c, name, bytes)) {
+        struct objstore_entry added = c->entries[c->count - 1];
+        memmove(&c->entries[at + 1], &c->entries[at], (c->count - 1 - at) * sizeof(added));
+        c->entries[at] = added;
+    }
+}
+
 const char *objstore_getenv(const struct objstore_options *o, const char *name)
 {
     const char *value = o->get_env == NULL ? NULL : o->get_env(name);
@@ -149,8 +175,8 @@ void objstore_get(struct objstore *o, const char *name, struct objstore_call *c)
     o->ops->get(o, name, c);
 }
 
-void objstore_list(struct objstore *o, const char *parent, const char *after, bool dirs_only,
-                   struct objstore_call *c)
+void objstore_list(struct objstore *o, const char *parent, const char *after,
+                   enum objstore_scope scope, struct objstore_call *c)
 {
     ensure(parent[0] == '\0' || objstore_name_is_valid(parent));
     bool is_next_page =
@@ -162,7 +188,7 @@ void objstore_list(struct objstore *o, const char *parent, const char *after, bo
     }
     call_begin(c);
     c->read_ahead = read_ahead;
-    o->ops->list(o, parent, after, dirs_only, c);
+    o->ops->list(o, parent, after, scope, c);
 }
 
 void objstore_remove(struct objstore *o, const char *name, struct objstore_call *c)

@@ -21,6 +21,7 @@
  *     ERR_EXISTS     put: the name exists and was left unchanged. After a put with an
  *                    unknown outcome, this shows that it succeeded.
  *     ERR_ACCESS     denied: credentials, policy, object lock or a read-only store
+ *     ERR_ARCHIVED   get: the object exists, but is in a storage class that cannot be read
  *     ERR_NO_SPACE   the store is full, or a quota is exhausted
  *     ERR_NET        unavailable: timeout, overload, not mounted, or no such bucket.
  *                    A put or remove may have taken effect, or may do so later.
@@ -50,6 +51,13 @@ struct objstore_entry {
     uint64_t bytes; /* object size; 0 for a directory */
 };
 
+/* What a listing returns of its directory. */
+enum objstore_scope {
+    OBJSTORE_RECURSIVE, /* the objects at any depth */
+    OBJSTORE_DIRS,      /* the direct subdirectories */
+    OBJSTORE_FILES, /* the objects directly in it; for small directories, as S3 reads all of them */
+};
+
 enum { OBJSTORE_ERROR_BYTES = 512 };
 
 /* One operation and its result. Zero it before its first use. */
@@ -75,8 +83,8 @@ struct objstore_call {
 struct objstore_ops {
     void (*put)(struct objstore *o, const char *name, struct rcbuf *body, struct objstore_call *c);
     void (*get)(struct objstore *o, const char *name, struct objstore_call *c);
-    void (*list)(struct objstore *o, const char *parent, const char *after, bool dirs_only,
-                 struct objstore_call *c);
+    void (*list)(struct objstore *o, const char *parent, const char *after,
+                 enum objstore_scope scope, struct objstore_call *c);
     void (*remove)(struct objstore *o, const char *name, struct objstore_call *c);
     void (*cancel)(struct objstore *o, struct objstore_call *c);
     void (*close)(struct objstore *o);
@@ -118,12 +126,12 @@ void objstore_put(struct objstore *o, const char *name, struct rcbuf *body,
                   struct objstore_call *c);
 /* Reads a whole object into c->bytes. */
 void objstore_get(struct objstore *o, const char *name, struct objstore_call *c);
-/* Lists up to LIMIT_OBJECT_NAMES objects below the directory `parent`, recursively. `parent` is ""
- * or a name such as "0001-9f2c/log", without a trailing slash. Only names greater than `after` are
- * returned; NULL starts at the beginning. With `dirs_only`, lists the direct subdirectories
- * instead. A missing directory is empty. */
-void objstore_list(struct objstore *o, const char *parent, const char *after, bool dirs_only,
-                   struct objstore_call *c);
+/* Lists up to LIMIT_OBJECT_NAMES names in the directory `parent`, which is "" or a name such as
+ * "0001-9f2c/log", without a trailing slash. Only names greater than `after` are returned; NULL
+ * starts at the beginning. A missing directory is empty. After an error, start again at the first
+ * page, because the error may show that earlier pages were incomplete. */
+void objstore_list(struct objstore *o, const char *parent, const char *after,
+                   enum objstore_scope scope, struct objstore_call *c);
 /* Removes an object. Succeeds if it does not exist. */
 void objstore_remove(struct objstore *o, const char *name, struct objstore_call *c);
 

@@ -11,6 +11,9 @@
  * past up to S3_LIST_PAGES_MAX pages without valid names. At most LIMIT_OBJECT_CALLS calls run at
  * once, including abandoned ones on the worker.
  *
+ * Some servers do not list in name order. The call that detects this fails, because earlier pages
+ * may have lacked names. Every later call reads the whole directory and sorts it.
+ *
  * Invariants:
  * - I1: a call is on the worker, waiting for credentials, waiting for a response, or being
  *   completed.
@@ -170,15 +173,21 @@ static void put_mode_adopt(struct s3_store *s, const struct s3_call *call)
 
 /* ---- response ---- */
 
-/* Returns false if the page had no new valid names and the next one must be requested. */
+/* Returns false if the next page must be requested. */
 static bool process_list_page(struct s3_call *call)
 {
     struct slice xml = net_exchange_body(&call->http);
-    const char *problem = "too many consecutive pages have no new name of this repository";
+    const char *problem = call->page.reads_all
+                              ? "the directory has too many pages to sort"
+                              : "too many consecutive pages have no new name of this repository";
     if (s3_xml_parse_list(xml, &call->page, &call->result) != 0) {
         problem = call->page.problem;
-    } else if (call->result.count > 0 || !call->page.is_truncated) {
-        call->result.has_more |= call->page.is_truncated;
+        call->store->lists_unsorted |= call->page.is_unsorted;
+    } else if (!call->page.is_truncated) {
+        return true;
+    } else if (call->result.count > 1 && !call->page.reads_all) {
+        /* The next call gets this name again, and so checks the order across the two pages. */
+        objstore_result_defer_last(&call->result);
         return true;
     } else if (++call->pages < S3_LIST_PAGES_MAX) {
         return false;
@@ -220,6 +229,9 @@ static void on_response(struct net_exchange *req, int err)
             return;
         }
         s3_fail_rejected(call, &e);
+        if (call->is_checking_existence && call->result.err == ERR_ARCHIVED) {
+            call->result.err = ERR_EXISTS;
+        }
         if (call->result.err == ERR_ACCESS &&
             s3_credential_chain_provider(call->store->credential_chain) != NULL) {
             s3_credential_provider_invalidate(
@@ -322,15 +334,17 @@ static void s3_get(struct objstore *o, const char *name, struct objstore_call *c
     call_begin(call_create(o, S3_GET, name), c);
 }
 
-static void s3_list(struct objstore *o, const char *parent, const char *after, bool dirs_only,
-                    struct objstore_call *c)
+static void s3_list(struct objstore *o, const char *parent, const char *after,
+                    enum objstore_scope scope, struct objstore_call *c)
 {
     struct s3_call *call = call_create(o, S3_LIST, parent);
     (void)snprintf(call->after, sizeof(call->after), "%s", after == NULL ? "" : after);
-    call->page = (struct s3_list_page){.prefix = call->store->endpoint.prefix,
-                                       .parent = call->name,
-                                       .after = call->after,
-                                       .dirs_only = dirs_only};
+    call->page =
+        (struct s3_list_page){.prefix = call->store->endpoint.prefix,
+                              .parent = call->name,
+                              .after = call->after,
+                              .scope = scope,
+                              .reads_all = scope == OBJSTORE_FILES || call->store->lists_unsorted};
     call_begin(call, c);
 }
 

@@ -11,10 +11,17 @@ struct error_rule {
     const char *advice;
 };
 
+static const char archived_advice[] =
+    "the object is archived. Remove the bucket's archiving rule, and retrieve the archived objects "
+    "(docs/how-to/backup-to-s3.md#retrieve-archived-objects)";
+
 /* The first matching rule applies. */
 static const struct error_rule error_rules[] = {
     {0, "NoSuchBucket", ERR_NET, "create the bucket, or correct its name"},
     {0, "NoSuchKey", ERR_NOT_FOUND, "the object was deleted or never existed"},
+    {0, "InvalidObjectState", ERR_ARCHIVED, archived_advice},
+    {0, "NotRestored", ERR_ARCHIVED, archived_advice},  /* Oracle */
+    {0, "BlobArchived", ERR_ARCHIVED, archived_advice}, /* Azure, through a gateway */
     {0, "InvalidAccessKeyId", ERR_ACCESS,
      "the server does not know this access key; check the credentials"},
     {0, "SignatureDoesNotMatch", ERR_ACCESS, "check the secret access key and the region"},

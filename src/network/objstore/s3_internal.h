@@ -40,6 +40,7 @@ struct s3_store {
     struct objstore_proxy proxy;
     struct buf config_error; /* if not empty, every call fails with it (s3_config.h) */
     struct buf route;        /* for messages: the server's address and any proxy */
+    bool lists_unsorted;     /* the server has listed names out of order */
     bool is_closed;
 };
 
@@ -75,7 +76,7 @@ struct s3_call {
     bool was_unsupported;       /* a 501 was seen */
     bool is_checking_existence; /* the current request is the GET before an unconditional PUT */
     struct s3_list_page page;
-    unsigned pages; /* list: pages that added no entry */
+    unsigned pages; /* list: pages read so far */
     struct s3_request request;
     struct net_exchange http;
     struct objstore_call result;

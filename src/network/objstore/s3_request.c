@@ -14,14 +14,15 @@ static void list_query(const struct s3_call *call, struct buf *out)
     if (call->page.token.len > 0) {
         sigv4_query_add(out, "continuation-token", buf_slice(&call->page.token));
     }
-    if (call->page.dirs_only) {
+    if (call->page.scope != OBJSTORE_RECURSIVE) {
         sigv4_query_add(out, "delimiter", SLICE_LIT("/"));
     }
     sigv4_query_add(out, "list-type", SLICE_LIT("2"));
     sigv4_query_add(out, "prefix", buf_slice(&prefix));
-    if (call->after[0] != '\0') {
+    if (call->after[0] != '\0' && !call->page.reads_all) {
         buf_printf(&after, "%s%s", call->page.prefix, call->after);
-        if (call->page.dirs_only) { /* skip the directory's contents: '0' follows '/' in ASCII */
+        if (call->page.scope == OBJSTORE_DIRS) {
+            /* skip the directory's contents: '0' follows '/' in ASCII */
             after.data[after.len - 1] = '0';
         }
         sigv4_query_add(out, "start-after", buf_slice(&after));

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "base/gocompat.h"
+#include "base/utf8.h"
 #include "objstore/internal.h"
 
 /* A tag and the text after it. Attributes and nesting are ignored. */
@@ -94,8 +95,9 @@ static const char *key_check(const struct s3_list_page *page, struct slice key, 
         return NULL; /* a marker for the listed directory itself */
     }
     bool is_nested = memchr(rest.data, '/', rest.len - 1) != NULL;
-    bool is_expected =
-        page->dirs_only ? !is_nested && (!is_dir || rest.data[rest.len - 1] == '/') : !is_dir;
+    bool is_expected = page->scope != OBJSTORE_RECURSIVE
+                           ? !is_nested && (!is_dir || rest.data[rest.len - 1] == '/')
+                           : !is_dir;
     return is_expected ? NULL : "the server ignored the delimiter parameter";
 }
 
@@ -104,7 +106,7 @@ static bool name_copy(const struct s3_list_page *page, struct slice key,
                       char out[LIMIT_OBJECT_NAME_BYTES + 2])
 {
     struct slice s = slice_skip(key, strlen(page->prefix));
-    size_t slash = page->dirs_only ? 1 : 0;
+    size_t slash = page->scope == OBJSTORE_DIRS ? 1 : 0;
     if (s.len <= strlen(page->parent) + slash || s.len - slash > LIMIT_OBJECT_NAME_BYTES ||
         memchr(s.data, '\0', s.len) != NULL) {
         return false;
@@ -125,16 +127,16 @@ static const char *entry_add(struct s3_list_page *page, struct slice key, struct
     if (!name_copy(page, key, name)) {
         return NULL;
     }
-    int order = strcmp(name, page->last);
-    if (order < 0) {
+    if (strcmp(name, page->last) < 0 && !page->reads_all) {
+        page->is_unsorted = true;
         return "the names are not in ascending order, or a page was repeated";
     }
     if (gocompat_parse_uint(gocompat_trim(size), 10, 64, &bytes) != 0) {
         return "an object has no valid Size";
     }
     memcpy(page->last, name, strlen(name) + 1);
-    if (order > 0 && strcmp(name, page->after) > 0) {
-        (void)objstore_result_add_entry(out, name, bytes);
+    if (strcmp(name, page->after) > 0) {
+        objstore_result_insert_entry(out, name, bytes);
     }
     return NULL;
 }
@@ -152,7 +154,8 @@ static const char *object_read(struct slice *in, struct s3_list_page *page,
         return "an entry is not closed";
     }
     const char *problem = key_check(page, key, false);
-    return problem != NULL || page->dirs_only ? problem : entry_add(page, key, size, out);
+    return problem != NULL || page->scope == OBJSTORE_DIRS ? problem
+                                                           : entry_add(page, key, size, out);
 }
 
 /* Reads the rest of a CommonPrefixes element. Some servers put all prefixes into one. */
@@ -168,12 +171,50 @@ static const char *directories_read(struct slice *in, struct s3_list_page *page,
     while (problem == NULL && element_next(&xml, &e)) {
         if (slice_equal_cstr(e.tag, "Prefix")) {
             problem = key_check(page, e.text, true);
-            if (problem == NULL && page->dirs_only) {
+            if (problem == NULL && page->scope == OBJSTORE_DIRS) {
                 problem = entry_add(page, e.text, SLICE_LIT("0"), out);
             }
         }
     }
     return problem;
+}
+
+/* Appends the character that the reference &name; stands for. Returns false if there is none.
+ * Source: XML 1.0, sections 4.1 and 4.6. */
+static bool entity_decode(struct slice name, struct buf *out)
+{
+    static const char *const entities[][2] = {
+        {"amp", "&"}, {"lt", "<"}, {"gt", ">"}, {"quot", "\""}, {"apos", "'"}};
+    for (size_t i = 0; i < ARRAY_LEN(entities); i++) {
+        if (slice_equal_cstr(name, entities[i][0])) {
+            buf_append_cstr(out, entities[i][1]);
+            return true;
+        }
+    }
+    bool is_hex = slice_has_prefix(name, SLICE_LIT("#x"));
+    uint64_t rune;
+    if (!slice_has_prefix(name, SLICE_LIT("#")) ||
+        gocompat_parse_uint(slice_skip(name, is_hex ? 2 : 1), is_hex ? 16 : 10, 32, &rune) != 0 ||
+        rune == 0 || rune > 0x10ffff || (rune >= 0xd800 && rune <= 0xdfff)) {
+        return false;
+    }
+    uint8_t bytes[UTF8_BYTES_MAX];
+    buf_append_slice(out, slice_make(bytes, utf8_encode(bytes, (uint32_t)rune)));
+    return true;
+}
+
+/* Appends `text` with its entities decoded. Returns false if one is invalid. */
+static bool text_decode(struct slice text, struct buf *out)
+{
+    struct slice part;
+    while (content_cut(&text, "&", &part)) {
+        buf_append_slice(out, part);
+        if (!content_cut(&text, ";", &part) || !entity_decode(part, out)) {
+            return false;
+        }
+    }
+    buf_append_slice(out, text);
+    return true;
 }
 
 /* Sets is_truncated and token. A token is followed even if IsTruncated is false. */
@@ -187,13 +228,17 @@ static const char *continuation_read(struct slice xml, struct s3_list_page *page
     if (slice_equal_cstr(flag, "true") && token.len == 0) {
         return "a truncated page has no continuation token, as in version 1 of ListObjects";
     }
-    if (token.len > 0 && slice_equal(token, buf_slice(&page->token))) {
-        return "the server repeated a continuation token";
+    struct buf decoded = BUF_INIT;
+    const char *problem = NULL;
+    if (!text_decode(token, &decoded)) {
+        problem = "a continuation token has an invalid XML entity";
+    } else if (token.len > 0 && slice_equal(buf_slice(&decoded), buf_slice(&page->token))) {
+        problem = "the server repeated a continuation token";
     }
     page->is_truncated = token.len > 0;
-    buf_clear(&page->token);
-    buf_append_slice(&page->token, token);
-    return NULL;
+    buf_deinit(&page->token);
+    page->token = decoded;
+    return problem;
 }
 
 static const char *page_read(struct slice in, struct s3_list_page *page, struct objstore_call *out)

@@ -22,14 +22,16 @@ struct s3_list_page {
     const char *prefix; /* stripped from keys: "" or "prefix/" */
     const char *parent; /* the listed directory below `prefix`: "" or "name" */
     const char *after;  /* names up to and including this one are skipped */
-    bool dirs_only;
+    enum objstore_scope scope;
+    bool reads_all;    /* every page is requested, without start-after, so any order is accepted */
+    bool is_unsorted;  /* the page was rejected because of its order */
     bool is_truncated; /* another page follows; request it with `token` */
     struct buf token;
     char last[LIMIT_OBJECT_NAME_BYTES + 2]; /* the last valid name, even if it was skipped */
     const char *problem;                    /* static text: why the page was rejected */
 };
 
-/* Appends the entries of a ListObjectsV2 response to `result` in ascending order, and updates
+/* Adds the entries of a ListObjectsV2 response to `result` in ascending order, and updates
  * is_truncated, token and last. Returns ERR_MALFORMED and sets page->problem if the response is not
  * a listing, contradicts the request, or neither ends the listing nor says how to continue it.
  * `result` may then hold some of the entries. */

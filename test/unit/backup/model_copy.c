@@ -60,9 +60,11 @@ static void copy_get(struct objstore *o, const char *name, struct objstore_call 
     copy_of(o)->completed = call;
 }
 
-static void copy_list(struct objstore *o, const char *prefix, const char *after, bool dirs_only,
-                      struct objstore_call *call)
+static void copy_list(struct objstore *o, const char *prefix, const char *after,
+                      enum objstore_scope scope, struct objstore_call *call)
 {
+    ensure(scope != OBJSTORE_FILES);
+    bool dirs_only = scope == OBJSTORE_DIRS;
     struct model_copy *c = copy_of(o);
     char last[BACKUP_NAME_BYTES];
     (void)snprintf(last, sizeof(last), "%s", after == NULL ? "" : after);

@@ -171,7 +171,8 @@ static void handle_list(struct fake_s3 *f, struct pending_request *v, struct sli
     prefix.len -= prefix.len > 0 ? 1 : 0;
     v->is_list = true;
     /* To skip the directory "a/", the client sends "a0", which sorts after all names in it. */
-    objstore_list(f->store, buf_cstr(&prefix), buf_cstr(&after), directories, &v->call);
+    objstore_list(f->store, buf_cstr(&prefix), buf_cstr(&after),
+                  directories ? OBJSTORE_DIRS : OBJSTORE_RECURSIVE, &v->call);
     buf_deinit(&prefix);
     buf_deinit(&after);
     buf_deinit(&delimiter);

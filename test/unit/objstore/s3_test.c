@@ -176,6 +176,7 @@ static void errors_suggest_a_remedy(void **state)
 {
     (void)state;
     static const struct error_case rows[] = {
+        {403, "<Error><Code>InvalidObjectState</Code></Error>", NULL, ERR_ARCHIVED, "is archived"},
         {404, "<Error><Code>NoSuchBucket</Code></Error>", NULL, ERR_NET, "create the bucket"},
         {403, "<Error><Code>InvalidAccessKeyId</Code></Error>", NULL, ERR_ACCESS,
          "check the credentials"},

@@ -55,10 +55,41 @@ static void listing_keeps_only_valid_names(void **state)
     buf_deinit(&page.token);
 }
 
+static void entities_in_a_token_are_decoded(void **state)
+{
+    (void)state;
+    struct s3_list_page page = {.prefix = "", .parent = "", .after = ""};
+    check(PAGE("a&amp;lt;&lt;&gt;&quot;&apos;&#43;&#x3D;&#xe9;z", ""), &page, 0, "");
+    assert_string_equal(buf_cstr(&page.token), "a&lt;<>\"'+=\xc3\xa9z");
+    buf_deinit(&page.token);
+}
+
+static void unsorted_pages_keep_the_lowest_names(void **state)
+{
+    (void)state;
+    struct s3_list_page page = {.prefix = "", .parent = "", .after = "1099", .reads_all = true};
+    struct objstore_call result = {.on_done = NULL};
+    struct buf text = BUF_INIT;
+    for (int i = 0; i < 3000; i++) { /* 1000 to 2499, shuffled, twice */
+        buf_clear(&text);
+        buf_printf(&text, LAST_PAGE(FILE_OF("%d", "1")), 1000 + i * 7 % 1500);
+        assert_int_equal(s3_xml_parse_list(buf_slice(&text), &page, &result), 0);
+    }
+    assert_true(result.has_more);
+    assert_int_equal(result.count, LIMIT_OBJECT_NAMES);
+    for (size_t i = 0; i < result.count; i++) {
+        buf_clear(&text);
+        buf_printf(&text, "%zu", 1100 + i);
+        assert_string_equal(result.entries[i].name, buf_cstr(&text));
+    }
+    objstore_call_deinit(&result);
+    buf_deinit(&text);
+}
+
 static void directories_are_common_prefixes(void **state)
 {
     (void)state;
-    struct s3_list_page page = {.prefix = "", .parent = "p", .after = "", .dirs_only = true};
+    struct s3_list_page page = {.prefix = "", .parent = "p", .after = "", .scope = OBJSTORE_DIRS};
     check(LAST_PAGE(FILE_OF("p/", "0") FILE_OF("p/file", "3") FILE_OF("p/marker/", "0")
                         DIRECTORY_OF("p//") DIRECTORY_OF("p/1/")
                             DIRECTORY_OF("p/2/</Prefix><Prefix>p/3/") DIRECTORY_OF("p/x y/")),
@@ -88,6 +119,11 @@ static void listing_that_may_be_incomplete_is_rejected(void **state)
         {"delimiter", true, LAST_PAGE(FILE_OF("prod/log/2/x", "1"))},
         {"delimiter", true, LAST_PAGE(DIRECTORY_OF("prod/log/2"))},
         {"delimiter", false, LAST_PAGE(DIRECTORY_OF("prod/log/2/"))},
+        {"repeated a continuation token", false, PAGE("&#112;revious", "")},
+        {"entity", false, PAGE("a&b", "")},
+        {"entity", false, PAGE("&nbsp;", "")},
+        {"entity", false, PAGE("&#x;", "")},
+        {"entity", false, PAGE("&#x110000;", "")},
         {"Size", false, LAST_PAGE(FILE_OF("prod/log/2", "x"))},
         {"no name", false, LAST_PAGE(FILE_OF("<![CDATA[prod/log/2]]>", "1"))},
         {"not closed", false, LAST_PAGE("<Contents><Key>x</Key>" FILE_OF("prod/log/2", "1"))},
@@ -97,7 +133,7 @@ static void listing_that_may_be_incomplete_is_rejected(void **state)
         struct s3_list_page page = {.prefix = "prod/",
                                     .parent = "log",
                                     .after = "",
-                                    .dirs_only = rows[i].dirs_only,
+                                    .scope = rows[i].dirs_only ? OBJSTORE_DIRS : OBJSTORE_RECURSIVE,
                                     .last = "log/1"};
         buf_append_cstr(&page.token, "previous");
         check(rows[i].xml, &page, ERR_MALFORMED, "");
@@ -145,6 +181,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(listing_keeps_only_valid_names),
+        cmocka_unit_test(entities_in_a_token_are_decoded),
+        cmocka_unit_test(unsorted_pages_keep_the_lowest_names),
         cmocka_unit_test(directories_are_common_prefixes),
         cmocka_unit_test(listing_that_may_be_incomplete_is_rejected),
         cmocka_unit_test(every_truncated_body_is_rejected),

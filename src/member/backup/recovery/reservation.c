@@ -36,6 +36,8 @@ enum verb { VERB_PUT, VERB_GET, VERB_LIST, VERB_REMOVE };
 struct request {
     const struct backup_fetch *f;
     struct objstore_call call;
+    const char *parent; /* for VERB_LIST, as is `scope` */
+    enum objstore_scope scope;
     bool is_done;
 };
 
@@ -57,7 +59,7 @@ static void request_once(struct request *q, enum verb verb, const char *name, st
     switch (verb) {
     case VERB_PUT: objstore_put(store, name, body, &q->call); break;
     case VERB_GET: objstore_get(store, name, &q->call); break;
-    case VERB_LIST: objstore_list(store, "", name, false, &q->call); break;
+    case VERB_LIST: objstore_list(store, q->parent, name, q->scope, &q->call); break;
     case VERB_REMOVE: objstore_remove(store, name, &q->call); break;
     }
     while (!q->is_done) {
@@ -92,12 +94,12 @@ static int request_end(struct request *q, int err, struct buf *error)
     return err;
 }
 
-/* Calls visit for each object after `start` until it returns false. */
-static int objects_visit(const struct backup_fetch *f, const char *start,
-                         bool (*visit)(void *arg, const char *name), void *arg, struct buf *error)
+/* Calls visit for each name in `parent` until it returns false. */
+static int names_visit(const struct backup_fetch *f, const char *parent, enum objstore_scope scope,
+                       bool (*visit)(void *arg, const char *name), void *arg, struct buf *error)
 {
-    struct request q = {.f = f};
-    char *after = start == NULL ? NULL : mem_strdup(start);
+    struct request q = {.f = f, .parent = parent, .scope = scope};
+    char *after = NULL;
     bool is_more = true;
     int err = 0;
     while (is_more && (err = request(&q, VERB_LIST, after, NULL)) == 0) {
@@ -121,7 +123,7 @@ static bool highest_visit(void *arg, const char *name)
     int64_t *highest = arg;
     uint64_t start_revision;
     if (strncmp(name, BACKUP_RESERVATION_PREFIX, prefix) != 0) {
-        return false;
+        return true;
     }
     if (strlen(name) >= prefix + REVISION_DIGITS &&
         gocompat_parse_uint(slice_make(name + prefix, REVISION_DIGITS), 10, 64, &start_revision) ==
@@ -136,26 +138,53 @@ int backup_reservation_highest(const struct backup_fetch *f, int64_t *out_start_
                                struct buf *error)
 {
     int64_t highest = 0;
-    int err = objects_visit(f, BACKUP_RESERVATION_PREFIX, highest_visit, &highest, error);
+    int err = names_visit(f, "", OBJSTORE_FILES, highest_visit, &highest, error);
     if (err == 0) {
         *out_start_revision = highest;
     }
     return err;
 }
 
+struct first_search {
+    const struct backup_fetch *f;
+    struct buf *name;
+    struct buf *error;
+    bool is_found;
+    int err;
+};
+
 static bool first_visit(void *arg, const char *name)
 {
+    struct first_search *s = arg;
     if (strcmp(name, BACKUP_ABOUT_NAME) == 0 || strcmp(name, BACKUP_PROBE_NAME) == 0) {
         return true;
     }
-    buf_append_cstr(arg, name);
+    buf_append_cstr(s->name, name);
+    s->is_found = true;
     return false;
+}
+
+/* A directory may be empty. */
+static bool directory_visit(void *arg, const char *name)
+{
+    struct first_search *s = arg;
+    char *parent = mem_strdup(name);
+    parent[strlen(parent) - 1] = '\0';
+    s->err = names_visit(s->f, parent, OBJSTORE_RECURSIVE, first_visit, s, s->error);
+    mem_free(parent);
+    return s->err == 0 && !s->is_found;
 }
 
 int backup_repository_first_object(const struct backup_fetch *f, struct buf *out_name,
                                    struct buf *error)
 {
-    return objects_visit(f, NULL, first_visit, out_name, error);
+    struct first_search s = {.f = f, .name = out_name, .error = error};
+    int err = names_visit(f, "", OBJSTORE_FILES, first_visit, &s, error);
+    if (err != 0 || s.is_found) {
+        return err;
+    }
+    err = names_visit(f, "", OBJSTORE_DIRS, directory_visit, &s, error);
+    return err != 0 ? err : s.err;
 }
 
 /* ---- writing ---- */
