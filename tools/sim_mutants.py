@@ -289,7 +289,7 @@ MUTANTS = [
     ('backup-unauthenticated', 'guarantee 4: the HMAC is not checked', 'backup/model',
      [('src/member/backup/repository/seal.c', 'if (t->allows_unauthenticated || tag_is', 'if (true || tag_is')]),
     ('backup-deletes-unverified', 'guarantee 5: retention trusts the names of base backups', 'backup/prune',
-     [('src/member/backup/uploader/prune.c', 'unverified_find(s, deletes_anything(s));', 'unverified_find(s, deletes_anything(s)) * 0 + l->base_count;')]),
+     [('src/member/backup/uploader/prune.c', 'if (base->is_verified) {', 'if (base->is_verified || backup_is_complete(base)) {')]),
     ('backup-always-green', 'guarantee 6: the status omits the results of the presence check', 'backup/verify',
      [('src/member/backup/uploader/agent_status.c', 'add_if(r, BACKUP_CAUSE_UNRESTORABLE, b->monitor.presence_check.corruption);', '')]),
     ('backup-kept-by-own-clock', "retention and recovery point times use the member's own clock",

@@ -427,6 +427,10 @@ static void on_timer(struct env_timer *timer)
     struct agent_election *e = container_of(timer, struct agent_election, timer);
     struct env_exec *exec = driver_env(e->driver)->exec;
     distrust_update(e->distrust, has_no_timeline(e));
+    /* The record needs the observer, which has missed a timeline that was written only briefly. */
+    if (e->distrust->is_pending && has_no_timeline(e)) {
+        e->monitor->probe.due_ms = 0;
+    }
     poll_peers(e);
     decide(e);
     exec->ops->timer_start(exec, timer, POLL_INTERVAL_MS);
