@@ -34,10 +34,10 @@ def printed(m, verb):
     return re.findall(f'`cairnctl ({verb} .*?)`', m.log())[-1].split()
 
 
-def await_green_backup(c):
+def await_green_backup(c, *check_args):
     c.ctl('backup', 'wait')
     until('a green backup', lambda: c.ctl('backup', 'status', ok=False)[2] == 0, details=lambda: c.ctl('backup', 'status', ok=False))
-    c.ctl('backup', 'check', f'--backup-auth-key-file={c.dir}/backup-auth.key')
+    c.ctl('backup', 'check', *check_args, f'--backup-auth-key-file={c.dir}/backup-auth.key')
 
 
 def test_returning_machines_stop_and_rejoin(t):
@@ -93,8 +93,9 @@ def test_latest_asks_after_both_clusters_have_taken_writes(t):
     m1.process.send_signal(signal.SIGCONT)
     for m in others:
         Command(m, *printed(m, 'rejoin')).wait()
-    await_green_backup(c)
-    assert 'timeline 1 got writes' in c.ctl('backup', 'get', 'latest.db', f'--backup-auth-key-file={c.dir}/backup-auth.key', ok=False)[1]
+    await_green_backup(c, '--timeline=2')
+    for command in ['get', 'latest.db'], ['check']:
+        assert 'timeline 1 got writes' in c.ctl('backup', *command, f'--backup-auth-key-file={c.dir}/backup-auth.key', ok=False)[1]
     lose_all(c)
     assert 'answer with --timeline' in Command(m1, 'restore', '--yes', '--to=latest').wait(1)
     assert 'the backup: revision 2000000000' in Command(m1, 'restore', '--dry-run', '--to=latest', stdin='2\n').wait()

@@ -76,12 +76,11 @@ static int repository_list(struct startup *st, struct buf *error)
 {
     struct backup_timeline_info *timelines;
     size_t count;
-    int64_t reserved;
     int err = backup_fetch_timelines(&st->fetch, &timelines, &count, error);
     if (err != 0) {
         return err;
     }
-    err = backup_reservation_highest(&st->fetch, &reserved, error);
+    err = backup_restored_start_read(&st->fetch, timelines, count, &st->min_start_revision, error);
     if (err != 0) {
         mem_free(timelines);
         return err;
@@ -89,7 +88,6 @@ static int repository_list(struct startup *st, struct buf *error)
     mem_free(st->timelines);
     st->timelines = timelines;
     st->timeline_count = count;
-    st->min_start_revision = backup_restored_start_revision(timelines, count, reserved);
     return 0;
 }
 

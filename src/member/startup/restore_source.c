@@ -215,11 +215,8 @@ static int history_choose(struct manual_restore *m, const struct backup_timeline
 {
     struct buf reason = BUF_INIT;
     size_t chosen;
-    int err = backup_timeline_choose(timelines, count, 0, &chosen, &reason);
-    if (err == 0) {
-        err = backup_timeline_check_sole_history(timelines, count, chosen, &reason);
-    }
-    bool is_ambiguous = err == ERR_INVALID;
+    bool is_ambiguous =
+        backup_timeline_choose_latest(timelines, count, 0, &chosen, &reason) == ERR_INVALID;
     if (is_ambiguous) {
         manual_print(m, "The backup has several histories: %s.", buf_cstr(&reason));
     }

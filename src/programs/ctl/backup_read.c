@@ -6,6 +6,7 @@
 #include <inttypes.h>
 
 #include "backup/recovery/fetch.h"
+#include "backup/recovery/restored_cluster.h"
 #include "base/gocompat.h"
 #include "base/log.h"
 #include "ctl/backup.h"
@@ -226,16 +227,18 @@ int ctl_run_backup_log(struct cli_ctx *ctx)
 
 /* ---- get ---- */
 
+static int latest_choose(struct backup_cmd *c)
+{
+    uint32_t number = (uint32_t)cli_number(c->ctx, "timeline");
+    return backup_timeline_choose_latest(c->timelines, c->timeline_count, number, &c->chosen,
+                                         c->error);
+}
+
 /* The file is meant for a restore, so `latest` must not stand for one of two histories. */
 static int snapshot_fetch(struct backup_cmd *c, const char *path, struct backup_point *out)
 {
-    if (cli_number(c->ctx, "timeline") == 0 && slice_equal_cstr(cli_text(c->ctx, "to"), "latest")) {
-        int err = backup_cmd_choose_timeline(c);
-        if (err != 0) {
-            return err;
-        }
-        err = backup_timeline_check_sole_history(c->timelines, c->timeline_count, c->chosen,
-                                                 c->error);
+    if (slice_equal_cstr(cli_text(c->ctx, "to"), "latest")) {
+        int err = latest_choose(c);
         if (err != 0) {
             return err;
         }
@@ -311,8 +314,8 @@ static int verify_report(struct backup_cmd *c, const struct backup_verify_result
  * what is missing. */
 static int check_choose(struct backup_cmd *c)
 {
-    int err = backup_cmd_choose_timeline(c);
-    if (err == ERR_NOT_FOUND && c->timeline_count == 1) {
+    int err = latest_choose(c);
+    if (err == ERR_NOT_FOUND && c->timeline_count == 1 && c->timelines[0].revision == 0) {
         buf_clear(c->error);
         c->chosen = 0;
         err = 0;
@@ -320,19 +323,45 @@ static int check_choose(struct backup_cmd *c)
     return err;
 }
 
+static int check_run(struct backup_cmd *c)
+{
+    struct backup_verify_result v;
+    int err = check_choose(c);
+    if (err != 0) {
+        return err;
+    }
+    struct backup_dry_run run = {.fetch = &c->fetch,
+                                 .timeline = c->timelines[c->chosen].timeline,
+                                 .path = cli_cstr(c->ctx, cli_text(c->ctx, "file")),
+                                 .report = c->out};
+    err = backup_restored_start_read(&c->fetch, c->timelines, c->timeline_count,
+                                     &run.start_revision, c->error);
+    if (err != 0) {
+        return err;
+    }
+    err = backup_verify(&c->fetch, run.timeline, run.path, &v, c->error);
+    if (err != 0) {
+        return err;
+    }
+    if (v.outcome != BACKUP_DIFFERS) {
+        err = backup_dry_run(&run, &v, c->error);
+        if (err != 0) {
+            return err;
+        }
+    }
+    return verify_report(c, &v);
+}
+
 int ctl_run_backup_check(struct cli_ctx *ctx)
 {
     struct backup_cmd c;
-    struct backup_verify_result v;
-    const char *file = cli_cstr(ctx, cli_text(ctx, "file"));
     int rc = ctl_backup_prepare(ctl_of(ctx), 0);
     if (rc != 0) {
         return rc;
     }
     int err = cmd_open(&c, ctx, 0);
-    err = err != 0 ? err : check_choose(&c);
-    err =
-        err != 0 ? err : backup_verify(&c.fetch, c.timelines[c.chosen].timeline, file, &v, c.error);
-    err = err != 0 ? err : verify_report(&c, &v);
+    if (err == 0) {
+        err = check_run(&c);
+    }
     return backup_cmd_close(&c, err);
 }

@@ -552,12 +552,12 @@ static const struct cli_cmd backup_cmds[] = {
      .run = ctl_run_backup_get},
     {.use = "check [URL]",
      .brief = "Verify that the backup can be restored",
-     .detail =
-         "Restores the backup to a temporary file and compares it with the hash that the\n"
-         "members recorded. Needs as much free disk space as the database. Exits with status\n"
-         "0 if the hashes match.\n\n"
-         "For an encrypted backup without --backup-key, checks only that all objects are\n"
-         "present and unchanged.",
+     .detail = "Restores the backup to a temporary file and compares it with the hash that the\n"
+               "members recorded. Then restores `latest` and a recent time, as a dry run of\n"
+               "`cairnctl restore`. Needs as much free disk space as the database. Exits with\n"
+               "status 0 if the hashes match and the repository allows the restore.\n\n"
+               "For an encrypted backup without --backup-key, checks only that all objects are\n"
+               "present and unchanged.",
      .example = "@ backup check file:///srv/backups/prod\n"
                 "# Verify the content of an encrypted backup\n"
                 "@ backup check s3://backups/prod --backup-key backup-key.pem",

@@ -160,6 +160,7 @@ struct backup_verify_result {
     enum backup_verify_outcome outcome;
     struct backup_quorum_hash quorum_hash; /* revision 0: none was found */
     int64_t revision;                      /* end of the change log that was checked */
+    int64_t base_time_s;                   /* of the base backup that was checked */
 };
 
 /* Verifies `timeline` by a trial restore, whose HashKV is compared with that of a majority of the
@@ -177,5 +178,20 @@ MUST_USE int backup_verify(struct backup_fetch *f, struct backup_timeline timeli
 MUST_USE int backup_verify_publish(struct backup_fetch *f, struct backup_timeline timeline,
                                    const struct backup_verify_result *v, int64_t now_s,
                                    struct buf *error);
+
+struct backup_dry_run {
+    struct backup_fetch *fetch;
+    struct backup_timeline timeline;
+    int64_t start_revision; /* from backup_restored_start_read */
+    const char *path;       /* of a temporary database; it must not exist, and is removed again */
+    struct buf *report;     /* gets one line per target */
+};
+
+/* Restores `latest` and a time, and checks each file as `cairnctl restore` does. `v` is the result
+ * of backup_verify, and is not BACKUP_DIFFERS. With BACKUP_INTACT, no file can be built. A time
+ * that is not recorded is reported, and is no error. Never writes to the repository.
+ * Errors: those of backup_fetch_point, backup_restored_bump and restore_members_read. */
+MUST_USE int backup_dry_run(const struct backup_dry_run *d, const struct backup_verify_result *v,
+                            struct buf *error);
 
 #endif

@@ -22,6 +22,19 @@ int64_t backup_restored_start_revision(const struct backup_timeline_info *timeli
     return max_i64(backup_bump_above_timelines(timelines, count), backup_bump_revision(used));
 }
 
+int backup_restored_start_read(const struct backup_fetch *f,
+                               const struct backup_timeline_info *timelines, size_t count,
+                               int64_t *out, struct buf *error)
+{
+    int64_t reserved;
+    int err = backup_reservation_highest(f, &reserved, error);
+    if (err != 0) {
+        return err;
+    }
+    *out = backup_restored_start_revision(timelines, count, reserved);
+    return 0;
+}
+
 int backup_restored_bump(const struct backup_point *point, int64_t start_revision,
                          uint64_t *out_bump, struct buf *error)
 {

@@ -44,6 +44,11 @@ MUST_USE int backup_repository_first_object(const struct backup_fetch *f, struct
 int64_t backup_restored_start_revision(const struct backup_timeline_info *timelines, size_t count,
                                        int64_t reserved);
 
+/* Reads the reservations, and sets *out to backup_restored_start_revision. */
+MUST_USE int backup_restored_start_read(const struct backup_fetch *f,
+                                        const struct backup_timeline_info *timelines, size_t count,
+                                        int64_t *out, struct buf *error);
+
 /* Sets *out_bump to the revision bump that takes `point` to `start_revision`. Returns ERR_CORRUPT if
  * that revision is out of range. */
 MUST_USE int backup_restored_bump(const struct backup_point *point, int64_t start_revision,

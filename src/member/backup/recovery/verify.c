@@ -291,6 +291,7 @@ static int plan_find(struct verifier *c, struct backup_plan *p)
         log_warn(buf_cstr(&incomplete));
     }
     c->out->revision = p->revision;
+    c->out->base_time_s = p->base.time_s;
     buf_deinit(&incomplete);
     backup_list_deinit(&l);
     return err;

@@ -293,6 +293,16 @@ int backup_timeline_choose(const struct backup_timeline_info *timelines, size_t 
     return 0;
 }
 
+int backup_timeline_choose_latest(const struct backup_timeline_info *timelines, size_t count,
+                                  uint32_t number, size_t *out, struct buf *error)
+{
+    int err = backup_timeline_choose(timelines, count, number, out, error);
+    if (err != 0 || number != 0) {
+        return err;
+    }
+    return backup_timeline_check_sole_history(timelines, count, *out, error);
+}
+
 static bool belongs_to_parent(const struct backup_timeline_info *child,
                               const struct backup_timeline_info *parent, struct backup_target t)
 {

@@ -43,6 +43,11 @@ MUST_USE int backup_timeline_choose(const struct backup_timeline_info *timelines
  * person must choose what `latest` restores. */
 MUST_USE int backup_timeline_check_sole_history(const struct backup_timeline_info *timelines,
                                                 size_t count, size_t chosen, struct buf *error);
+/* Chooses the timeline for a restore of `latest`: backup_timeline_choose and, if `number` is 0,
+ * backup_timeline_check_sole_history. Errors: theirs. */
+MUST_USE int backup_timeline_choose_latest(const struct backup_timeline_info *timelines,
+                                           size_t count, uint32_t number, size_t *out,
+                                           struct buf *error);
 /* Moves *chosen to an ancestor if `target` lies before the start of that timeline.
  * ERR_NOT_FOUND: the target is between a timeline and its parent.
  * ERR_INVALID: a clock was wrong, and a timeline and its parent both claim the time. */
