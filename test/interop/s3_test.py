@@ -80,7 +80,8 @@ class RealStore(Store):
 
     def wait_ready(self):
         # SeaweedFS accepts one object, and then blocks for 15 s while it creates volumes.
-        lines = ['put ready x', 'remove ready'] * 2
+        # With Object Lock it may still list the removed object, so use a name that an empty repository may have.
+        lines = ['put probe x', 'remove probe'] * 2
         until('the server stores objects', lambda: self.request(*lines) == ['ok'] * len(lines), 3 * HANG_S)
         return self
 
