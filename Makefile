@@ -47,7 +47,7 @@ as_owner = $(if $(filter 0,$(shell id -u)),$(shell stat -c 'setpriv --reuid=%u -
 # Two goals must not configure one directory at the same time. Ninja uses all cores.
 .NOTPARALLEL:
 .DEFAULT_GOAL := all
-.PHONY: all with-tests programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-standby sim-marathon sim-mutants corruption backup-model sim-asan check format docs docs-serve docs-reference kube-schema bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
+.PHONY: all with-tests programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-standby sim-marathon sim-mutants corruption backup-model backup-clocks sim-asan check format docs docs-serve docs-reference kube-schema bench whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
 
 help:
 	@sed -n '/^### Build/q; s/^## /  /p' Makefile
@@ -217,6 +217,11 @@ corruption: all
 backup-model: with-tests
 	@ninja -C $(BUILD) -j $(JOBS) test/unit/backup/backup_model_test
 	@$(BUILD)/test/unit/backup/backup_model_test $(or $(ARGS),150 $(SEED))
+
+## backup-clocks  step 20 backups through 400 days each, with clock jumps (ARGS="RUNS FIRST_SEED")
+backup-clocks: with-tests
+	@ninja -C $(BUILD) -j $(JOBS) test/unit/backup/backup_age_clock_test
+	@$(BUILD)/test/unit/backup/backup_age_clock_test $(or $(ARGS),20 $(SEED))
 
 ## swarm          measure a well-behaved client's latency among abusive clients (ARGS="--minutes 10 --seed 7 --how certificates")
 swarm: all

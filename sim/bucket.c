@@ -33,6 +33,8 @@ struct sim_bucket {
     size_t count, cap;
     struct event *events; /* sorted by due time */
     size_t event_count, event_cap;
+    void (*on_response)(void *arg, const struct sim_bucket_response *r);
+    void *response_arg;
 };
 
 struct bucket_store {
@@ -184,10 +186,14 @@ static void respond_list(struct sim_bucket *b, const struct bucket_call *k, stru
     uint64_t now_ns = sim_now_ns(b->sim);
     char last[LIMIT_OBJECT_NAME_BYTES + 2];
     (void)snprintf(last, sizeof(last), "%s", k->after);
-    for (size_t i = 0; i < b->count && !c->has_more; i++) {
+    bool exists;
+    size_t first = stored_find(b, strcmp(last, prefix) > 0 ? last : prefix, &exists);
+    for (size_t i = first; i < b->count && !c->has_more; i++) {
         const struct stored_object *t = &b->objects[i];
-        if (strncmp(t->name, prefix, strlen(prefix)) != 0 ||
-            now_ns - t->created_ns < lag_ms * 1000000) {
+        if (strncmp(t->name, prefix, strlen(prefix)) != 0) {
+            break;
+        }
+        if (now_ns - t->created_ns < lag_ms * 1000000) {
             continue;
         }
         (void)snprintf(entry_name, sizeof(entry_name), "%s", t->name);
@@ -200,6 +206,10 @@ static void respond_list(struct sim_bucket *b, const struct bucket_call *k, stru
             (void)objstore_result_add_entry(c, entry_name, is_dir ? 0 : t->bytes->len);
             memcpy(last, entry_name, sizeof(last));
         }
+        if (is_dir) { /* skip the rest of the directory */
+            *slash = '/' + 1;
+            i = stored_find(b, entry_name, &exists) - 1;
+        }
     }
 }
 
@@ -207,6 +217,9 @@ static int respond(struct sim_bucket *b, const struct bucket_call *k, struct obj
 {
     bool exists;
     size_t at = stored_find(b, k->name, &exists);
+    if (k->verb == VERB_REMOVE && b->faults.denies_removal && !k->store->is_reliable) {
+        return ERR_ACCESS;
+    }
     switch (k->verb) {
     case VERB_PUT: return stored_put(b, k->name, k->body, k->store->is_reliable);
     case VERB_REMOVE: stored_remove(b, k->name); return 0;
@@ -238,6 +251,10 @@ static void on_time(struct objstore_pending *p)
     if (err != 0) {
         (void)objstore_result_fail(c, err, "%s: %s: %s", k->store->base.url, k->name,
                                    err_text(err));
+    }
+    if (b->on_response != NULL) {
+        const struct sim_bucket_response r = {&k->store->base, c, k->name, k->verb == VERB_REMOVE};
+        b->on_response(b->response_arg, &r);
     }
     call_free(k);
     c->on_done(c);
@@ -365,9 +382,30 @@ struct sim_bucket *sim_bucket_create(struct sim *s, uint64_t seed)
 void sim_bucket_add_empty(struct sim_bucket *b, const char *name)
 {
     struct rcbuf *nothing = rcbuf_from(SLICE_NULL);
-    int err = stored_put(b, name, nothing, true);
-    ensure(err == 0);
+    sim_bucket_add(b, name, nothing);
     rcbuf_unref(nothing);
+}
+
+void sim_bucket_add(struct sim_bucket *b, const char *name, struct rcbuf *bytes)
+{
+    int err = stored_put(b, name, bytes, true);
+    ensure(err == 0);
+}
+
+void sim_bucket_walk(const struct sim_bucket *b,
+                     void (*on_object)(void *arg, const char *name, struct rcbuf *bytes), void *arg)
+{
+    for (size_t i = 0; i < b->count; i++) {
+        on_object(arg, b->objects[i].name, b->objects[i].bytes);
+    }
+}
+
+void sim_bucket_observe(struct sim_bucket *b,
+                        void (*on_response)(void *arg, const struct sim_bucket_response *r),
+                        void *arg)
+{
+    b->on_response = on_response;
+    b->response_arg = arg;
 }
 
 void sim_bucket_destroy(struct sim_bucket *b)

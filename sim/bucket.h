@@ -30,6 +30,15 @@ struct sim_bucket_faults {
     uint64_t latency_max_ms;
     uint64_t list_lag_ms;    /* listings may omit objects younger than this */
     uint64_t capacity_bytes; /* total size limit; 0: unlimited */
+    bool denies_removal;     /* every removal fails with ERR_ACCESS */
+};
+
+/* A completed call, before its caller sees the result. */
+struct sim_bucket_response {
+    const struct objstore *store;
+    const struct objstore_call *call;
+    const char *name;
+    bool is_removal;
 };
 
 struct sim_bucket;
@@ -40,6 +49,16 @@ struct sim_bucket *sim_bucket_create(struct sim *s, uint64_t seed);
 void sim_bucket_destroy(struct sim_bucket *b);
 /* Adds an empty object, bypassing faults. The name must not exist. */
 void sim_bucket_add_empty(struct sim_bucket *b, const char *name);
+/* Like sim_bucket_add_empty, with contents. Takes its own reference to `bytes`. */
+void sim_bucket_add(struct sim_bucket *b, const char *name, struct rcbuf *bytes);
+/* Calls `on_object` for each object in name order. It must not change the bucket. */
+void sim_bucket_walk(const struct sim_bucket *b,
+                     void (*on_object)(void *arg, const char *name, struct rcbuf *bytes),
+                     void *arg);
+/* Sets a function that is called for every completed call. */
+void sim_bucket_observe(struct sim_bucket *b,
+                        void (*on_response)(void *arg, const struct sim_bucket_response *r),
+                        void *arg);
 /* Replaces the fault settings. */
 void sim_bucket_faults_set(struct sim_bucket *b, const struct sim_bucket_faults *faults);
 /* Starts or ends an outage, during which all calls time out. */

@@ -37,7 +37,7 @@ SETS = {
     'test': ['unit', 'seeds', 'e2e-basic'],
     'rest': ['e2e', 'etcd', 'sim', 'crash', 'check', 'asan-server', 'fuzz-smoke'],
     'nightly': ['e2e-nightly', 'etcd-nightly', 'tidy', 'tsan', 'sim-scenarios', 'sim-marathon', 'sim-join', 'sim-standby', 'corruption',
-                'backup-model', 'chaos-nightly', 'chaos-dynamic', 'fuzz'],
+                'backup-model', 'backup-clocks', 'chaos-nightly', 'chaos-dynamic', 'fuzz'],
     'release-check': ['interop', 'conformance', 'systemd', 'package', 'debian-testing', 'containers', 'asan', 'tsan-unit', 'analyze',
                       'chaos', 'chaos-production', 'chaos-asan', 'gray-failures', 'sim-more', 'sim-mutants'],
 }
@@ -327,6 +327,7 @@ SUITES = {
     'sim-mutants': ('injected bugs, which the simulator must detect', lambda r: r.make('sim-mutants')),
     'corruption': ('5,000 new corruptions of the database', lambda r: r.search('corruption')),
     'backup-model': ('12,000 restores from new tampered repositories', lambda r: r.search('backup-model')),
+    'backup-clocks': ('400 days of backups with new orders of clock jumps', lambda r: r.search('backup-clocks')),
     'crash': ('crash consistency tests', lambda r: r.meson('crash', slowdown=SLOWDOWN)),
     'check': ('static checks, with clang-tidy on the changed files', check),
     'tidy': ('static checks, with clang-tidy on all files', lambda r: r.make('tidy')),

@@ -26,6 +26,12 @@ test('backup_model', executable('backup_model_test', 'model_test.c', 'model_worl
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [node_dep, backup_recovery_dep, bucket_dep, crypto_dep, cmocka_dep]),
   protocol: 'exitcode', suite: 'unit', timeout: 300)
+foreach name : ['age_cost', 'age_clock']
+  test('backup_' + name, executable('backup_' + name + '_test', name + '_test.c', 'age_fixture.c', 'age_generator.c',
+    link_whole: member_fixture_lib, include_directories: [inc, include_directories('../../lib')],
+    dependencies: [node_dep, backup_recovery_dep, bucket_dep, cmocka_dep]),
+    protocol: 'exitcode', suite: 'unit', timeout: 600)
+endforeach
 test('backup_seal', executable('backup_seal_test', 'seal_test.c', link_whole: [certs_lib, memfs_lib],
   include_directories: [inc, include_directories('../../lib')],
   dependencies: [backup_deps, crypto_dep, cmocka_dep]), protocol: 'exitcode', suite: 'unit', timeout: 120)
