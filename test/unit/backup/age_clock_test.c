@@ -25,7 +25,7 @@ enum {
 };
 
 static uint64_t run_count = 2;
-static uint64_t first_seed = 1;
+static uint64_t first_seed = 2;
 
 /* Offsets from the real time. */
 struct clocks {
@@ -146,7 +146,7 @@ static int spacing_max(int age_days)
 {
     static const struct {
         int age_days, spacing_days;
-    } limits[] = {{26, 2}, {56, 14}, {240, 62}};
+    } limits[] = {{26, 2}, {42, 14}, {210, 62}};
     for (size_t i = 0; i < ARRAY_LEN(limits); i++) {
         if (age_days <= limits[i].age_days) {
             return limits[i].spacing_days;

@@ -89,7 +89,10 @@ static void bases_add(const struct generator *g)
 
 static void segments_add(const struct generator *g)
 {
-    for (int64_t age_s = g->history.log_days * AGE_DAY_S; age_s > 0;) {
+    /* On an idle cluster, readers also fetch the hour before a base backup. They would retry empty
+     * segments there. */
+    int64_t end_s = g->history.idle_days > 0 ? BACKUP_CLOCK_TOLERANCE_S : 0;
+    for (int64_t age_s = g->history.log_days * AGE_DAY_S; age_s > end_s;) {
         struct backup_segment segment = {.from = revision_at(g, age_s),
                                          .fingerprint = g->fingerprint};
         char name[BACKUP_NAME_BYTES];

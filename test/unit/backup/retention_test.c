@@ -197,9 +197,26 @@ static void two_newest_survive_any_clock(void **state)
     }
 }
 
+static void corrected_jumps_do_not_use_up_periods(void **state)
+{
+    (void)state;
+    const struct backup_retention k = {.points_s = 7 * DAY_S, .weeks = 12};
+    struct backup_list l;
+    bool expired[YEAR_DAYS];
+    int64_t log_to;
+    backup_list_init(&l, timeline_name);
+    for (int64_t day = 1; day <= 60; day++) {
+        base_add(&l, day, noon_s + (day + (day % 10 == 0 ? 730 : 0)) * DAY_S, 1, 1);
+    }
+    apply(&k, &l, l.bases[l.base_count - 1].name.time_s, true, expired, &log_to);
+    assert_non_null(memchr(expired, false, 7)); /* one of the first week stays */
+    backup_list_deinit(&l);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(corrected_jumps_do_not_use_up_periods),
         cmocka_unit_test(policy_is_parsed),
         cmocka_unit_test(daily_weekly_and_monthly_backups_are_kept),
         cmocka_unit_test(incomplete_base_backups_do_not_count),

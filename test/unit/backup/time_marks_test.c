@@ -141,9 +141,23 @@ static void a_backlog_is_split_without_losing_marks(void **state)
     backup_marks_deinit(&history);
 }
 
+static void a_takeover_after_a_jump_ahead_repeats_no_old_marks(void **state)
+{
+    (void)state;
+    const uint64_t hour_ms = 3600 * 1000;
+    struct backup_mark_history h = {0};
+    for (uint64_t hour = 1; hour <= 6; hour++) {
+        backup_marks_add(&h, (struct backup_sample){hour * hour_ms, (int64_t)hour});
+    }
+    assert_int_equal(backup_marks_resume_ms(&h, 4 * hour_ms, 5), 4 * hour_ms);
+    assert_int_equal(backup_marks_resume_ms(&h, hour_ms, 5), 5 * hour_ms);
+    backup_marks_deinit(&h);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_takeover_after_a_jump_ahead_repeats_no_old_marks),
         cmocka_unit_test(times_resolve_or_are_rejected),
         cmocka_unit_test(a_backlog_is_split_without_losing_marks),
     };

@@ -83,7 +83,12 @@ static struct backup_age age_before(const struct backup_age *later, int64_t time
         age.age_s += BACKUP_DAY_S;
     }
     for (enum backup_period by = 0; by < BACKUP_PERIODS; by++) {
-        age.periods[by] += period_of(time_s, by) != period_of(later->time_s, by) ? 1 : 0;
+        int64_t step = period_of(later->time_s, by) - period_of(time_s, by);
+        if (step > 0) {
+            age.periods[by]++;
+        } else if (step < 0 && age.periods[by] > 0) {
+            age.periods[by]--; /* a clock that jumps and returns must not use up periods */
+        }
     }
     return age;
 }
@@ -107,7 +112,7 @@ static bool is_period_keeper(const struct backup_retention *k, const struct back
     static const int64_t days[BACKUP_PERIODS] = {1, 7, MONTH_DAYS};
     const uint32_t counts[BACKUP_PERIODS] = {k->days, k->weeks, k->months};
     for (enum backup_period by = 0; by < BACKUP_PERIODS; by++) {
-        bool is_last = next == NULL || next->periods[by] != age->periods[by];
+        bool is_last = next == NULL || period_of(next->time_s, by) != period_of(age->time_s, by);
         if (is_last && (age->periods[by] < counts[by] ||
                         is_recent(age->time_s, now_s, counts[by] * days[by] * BACKUP_DAY_S))) {
             return true;

@@ -55,6 +55,19 @@ static size_t first_sample(const struct backup_mark_history *h, uint64_t sent_ms
     return i == 0 ? 0 : i - 1;
 }
 
+uint64_t backup_marks_resume_ms(const struct backup_mark_history *h, uint64_t estimate_ms,
+                                int64_t revision)
+{
+    size_t i = h->count;
+    while (i > 0 && h->samples[i - 1].revision >= revision) {
+        i--;
+    }
+    if (i == 0 || h->samples[i - 1].mono_ms <= estimate_ms + BACKUP_CLOCK_TOLERANCE_S * 1000) {
+        return estimate_ms;
+    }
+    return h->samples[i < h->count ? i : i - 1].mono_ms;
+}
+
 uint64_t backup_marks_fill(const struct backup_mark_history *h, uint64_t sent_ms, int64_t offset_ms,
                            int64_t *newest, struct backup_header *header)
 {
@@ -169,6 +182,19 @@ static size_t overtaking_find(const struct backup_list *l, int64_t revision, int
 static bool is_overtaken(const struct backup_list *l, int64_t revision, int64_t time_s)
 {
     return overtaking_find(l, revision, time_s) < l->segment_count;
+}
+
+/* Returns true if a segment after `jump` comes close to `time_s`, or passes it. Segments of the same
+ * revision sort by time, so they may be from before the jump. */
+static bool is_reached_again(const struct backup_list *l, size_t jump, int64_t time_s)
+{
+    for (size_t i = jump; i < l->segment_count; i++) {
+        if (l->segments[i].to > l->segments[jump].to &&
+            l->segments[i].time_s >= time_s - BACKUP_CLOCK_TOLERANCE_S) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Returns true if the times before segment `jump`, where a clock went backward, can be trusted:
@@ -304,8 +330,8 @@ int backup_time_search_finish(const struct backup_time_search *s, const struct b
     }
     /* A higher revision well before this time means that one of the two clocks was wrong. */
     size_t jump = overtaking_find(l, s->bracket.end, s->time_s - BACKUP_TIME_PRECISION_S);
-    bool has_bracket =
-        s->bracket.first.is_set && (jump == l->segment_count || outvotes_later(l, jump));
+    bool has_bracket = s->bracket.first.is_set &&
+                       (!is_reached_again(l, jump, s->time_s) || outvotes_later(l, jump));
     if (has_bracket || (!s->bracket.first.is_set && neighbors_are_usable(s, l))) {
         *out = has_bracket ? s->bracket.first : s->before;
         if (!is_outvoted(s, l, out->mark.revision)) {

@@ -48,6 +48,12 @@ void backup_marks_add(struct backup_mark_history *h, struct backup_sample sample
 /* Frees the samples and leaves an empty history. */
 void backup_marks_deinit(struct backup_mark_history *h);
 
+/* Returns the monotonic time up to which a change log that ends at `revision` has marks. That is
+ * `estimate_ms`, from the age of its last segment, unless the revision was reached much later. The
+ * repository's clock has then jumped ahead, and older marks would be stored again with new times. */
+uint64_t backup_marks_resume_ms(const struct backup_mark_history *h, uint64_t estimate_ms,
+                                int64_t revision);
+
 /* Fills header->marks for the segment that starts after revision header->from, and is read at the
  * Raft index header->index. Times are rounded up, so that a restore is never late.
  *

@@ -576,8 +576,9 @@ static void head_adopt(struct backup_uploader *s)
     backup_segment_name(&s->timeline, head, s->head.name);
     s->digest = f->head.digest;
     /* The head's last mark is up to a second older than its name. */
-    s->marks_sent_ms =
+    uint64_t estimate_ms =
         age_ms + UPLOADER_MARK_SLACK_MS < now ? now - age_ms - UPLOADER_MARK_SLACK_MS : 0;
+    s->marks_sent_ms = backup_marks_resume_ms(&s->marks, estimate_ms, head->to);
     s->point_ms -= age_ms < s->point_ms ? age_ms : 0;
     s->has_log = true;
     s->log_ms = 0; /* the next segment is due at once */
