@@ -73,6 +73,20 @@ def test_the_work_of_a_txn_is_limited_in_every_branch(t):
     assert c.outcome(KV + 'Txn', txn([compare(b'v', target='VALUE')], scans))[0] == 0
 
 
+def test_the_work_limit_covers_entries_that_are_not_applied_yet(t):
+    """Each Txn is cheap on the empty store, and they arrive at different members."""
+    cluster = Cluster(t).start()
+    first, second = (Client(m.client_port) for m in cluster.members[:2])
+    puts = [op_put(b'k%d' % i, b'') for i in range(60_000)]
+    while len(puts) > 40:
+        puts = [op_txn(txn(success=puts[i:i + 40])) for i in range(0, len(puts), 40)]
+    compares = txn(success=tree(op_txn(txn([compare(b'k', b'l')] * 40)), 38, 40))
+    assert 'same keys so often' in second.outcome(KV + 'Txn', compares)[1]
+    calls = first.start(KV + 'Txn', txn(success=puts)), second.start(KV + 'Txn', compares)
+    assert [call.outcome()[0] for call in calls] == [0, 8]
+    assert second.call(KV + 'Txn', txn([compare(b'k', b'l')] * 10, [op_put(b'a', b'')])).succeeded
+
+
 def start_tls(t, *args):
     certs = t.dir / 'certs'
     t.run([str(ROOT / 'tools' / 'certs.sh'), str(certs)])

@@ -5,6 +5,7 @@ import signal
 
 import pytest
 
+import h2raw
 from api import KV, LEASE, compare, op_delete, op_put, op_range, op_txn, tree, txn
 from cairn_test import until
 from cluster import Cluster
@@ -17,6 +18,7 @@ ALL, FIRST_12_MB = (b'k/', b'k0'), (b'k/', b'k/000120')
 DELETE_ALL = op_delete(*ALL).request_delete_range
 BY_VALUE = {'sort_order': 'DESCEND', 'sort_target': 'VALUE'}
 RESPONSE_REJECTED, WRITE_REJECTED, APPLIED = 'the response needs more memory', 'the changes need more memory', 'was applied'
+STREAMED = 'streamed'
 
 
 def nested(ops):
@@ -27,27 +29,25 @@ def nested(ops):
 
 
 def cases(revision):
-    """Returns (description, method, request, part of the error text or None, revisions added)."""
+    """Returns (description, method, request, part of the error text or None or STREAMED, revisions added)."""
     every_value = txn([compare(*ALL, target='VALUE')])
     creates, deletes = [op_put(b'n/%d' % i, b'') for i in range(11_000)], tree(op_delete(b'n/', b'n0'), 30, 30)
     return [
         ('value compare in the log', 'Txn', txn(success=[op_txn(every_value)]), None, 0),
         ('value compare in a read', 'Txn', every_value, None, 0),
         ('one range', 'Txn', txn(success=[op_put(b'a', b''), op_range(*FIRST_12_MB)]), None, 1),
-        ('128 ranges', 'Txn', txn(success=[op_range(*FIRST_12_MB)] * 128), RESPONSE_REJECTED, 0),
-        ('128 old ranges', 'Txn', txn(success=[op_range(*FIRST_12_MB, revision=revision)] * 128), RESPONSE_REJECTED, 0),
-        ('ranges and a put', 'Txn', txn(success=[op_range(*FIRST_12_MB)] * 127 + [op_put(b'a', b'')]), RESPONSE_REJECTED, 0),
-        ('unforeseen ranges and a put', 'Txn',
-         txn([compare(b'k/000000', target='VALUE')], [op_range(*FIRST_12_MB)] * 127 + [op_put(b'a', b'')]), APPLIED, 1),
+        ('128 ranges', 'Txn', txn(success=[op_range(*FIRST_12_MB)] * 128), STREAMED, 0),
+        ('128 old ranges', 'Txn', txn(success=[op_range(*FIRST_12_MB, revision=revision)] * 128), STREAMED, 0),
+        ('ranges and a put', 'Txn', txn(success=[op_range(*FIRST_12_MB)] * 127 + [op_put(b'a', b'')]), STREAMED, 1),
+        ('sort by value and a put', 'Txn', txn(success=[op_range(*ALL, **BY_VALUE), op_put(b'a', b'')]), APPLIED, 1),
         ('sort by value', 'Range', op_range(*ALL, **BY_VALUE).request_range, RESPONSE_REJECTED, 0),
         ('largest value', 'Txn', txn(success=[op_put(b'a', b''), op_range(*ALL, limit=1, **BY_VALUE)]), None, 1),
-        ('delete with prev_kv', 'DeleteRange', op_delete(*ALL, prev_kv=True).request_delete_range, RESPONSE_REJECTED, 0),
         ('ignore_value', 'Txn', txn(success=nested([op_put(b'k/%06d' % i, b'', ignore_value=True) for i in range(1500)])), WRITE_REJECTED, 0),
         ('create and delete', 'Txn', txn(success=nested(creates) + deletes), 'duplicate key', 0),
         ('from-key delete and put', 'Txn', txn(success=[op_delete(b'z', b'\0'), op_put(b'z', b'')]), 'duplicate key', 0),
         ('create', 'Txn', txn(success=nested(creates)), None, 1),
         ('repeated deletes', 'Txn', txn(success=deletes), None, 1),
-        ('delete', 'DeleteRange', DELETE_ALL, None, 1),
+        ('delete with prev_kv', 'DeleteRange', op_delete(*ALL, prev_kv=True).request_delete_range, STREAMED, 1),
     ]
 
 
@@ -78,6 +78,28 @@ def watch(port, key, end, **options):
     return stream
 
 
+def receive(port, path, request, size):
+    """Reads `size` bytes of the response, and then disconnects."""
+    peer = h2raw.Peer(port, window=h2raw.WINDOW_MAX)
+    peer.call(request, path=path)
+    while size > 0:
+        data = peer.s.recv(1 << 20)
+        assert data
+        size -= len(data)
+    peer.close()
+
+
+def burst(member, method, request, count):
+    """Sends the calls so that the member finds them all at once. Yields their outcomes."""
+    caller = Client(member.client_port)
+    caller.call(KV + 'Range', key=b'none')
+    member.process.send_signal(signal.SIGSTOP)
+    calls = [caller.start(KV + method, request) for _ in range(count)]
+    member.process.send_signal(signal.SIGCONT)
+    while calls:
+        yield calls.pop().outcome()
+
+
 def write_long_keys(caller, count):
     for first in range(0, count, 2000):
         caller.call(KV + 'Txn', txn(success=nested([op_put(b'k/%s%06d' % (b'p' * 400, first + i), b'') for i in range(2000)])))
@@ -100,8 +122,11 @@ def test_requests_stay_below_the_memory_limit(t, size, keys):
     check('load', c, revision)
     few, every = watch(port, *FIRST_12_MB, prev_kv=True), watch(port, *ALL, prev_kv=True)
     for description, method, request, error, added in cases(revision):
-        code, result = caller.outcome(KV + method, request)
-        assert (code == 0) if error is None else (code != 0 and error in result), (description, code, str(result)[:200])
+        if error == STREAMED:
+            receive(port, KV + method, request, (LIMIT_MIB + 10) << 20)
+        else:
+            code, result = caller.outcome(KV + method, request)
+            assert (code == 0) if error is None else (code != 0 and error in result), (description, code, str(result)[:200])
         revision += added
         check(description, c, revision)
     assert [len(e.prev_kv.value) for e in few.read().events] == [VALUE_BYTES] * 120
@@ -109,6 +134,57 @@ def test_requests_stay_below_the_memory_limit(t, size, keys):
     assert canceled.canceled and canceled.compact_revision == revision + 1 and 'previous values' in canceled.cancel_reason
     check('watches with prev_kv', c, revision)
     check_restart(c, revision)
+
+
+def test_a_branch_that_is_not_taken_costs_nothing(t):
+    member = t.server().start()
+    Client(member.client_port).fill(b'k/', 100, bytes(VALUE_BYTES), batch=10)
+    for success in [], [op_put(b'a', b'')]:
+        for code, r in burst(member, 'Txn', txn([compare(b'k/000000')], success, [op_range(*ALL)]), 50):
+            assert code == 0 and r.succeeded, r
+
+
+def test_bursts_of_large_responses_are_answered_below_the_limit(t):
+    c = start(t, 1)
+    member, caller, value = c.members[0], Client(c.members[0].client_port), bytes(range(250)) * 4000
+    caller.fill(b'k/', 9, value, batch=1)
+    c.members[0].stop()
+    c.start()  # the values are no longer in the write buffer
+    for request, count, keys in [(txn(success=[op_range(*ALL, revision=10)]), 30, 9),
+                                 (txn(success=[op_range(*ALL, **BY_VALUE)]), 30, 9),
+                                 (txn([compare(b'none')], [op_put(b'k/000000', b'')], [op_range(b'k/000000')]), 512, 1)]:
+        for code, r in burst(member, 'Txn', request, count):
+            assert code == 0, r
+            assert [kv.value == value for kv in r.responses[0].response_range.kvs] == [True] * keys
+        check(f'{count} Txns', c, 10)
+
+
+def test_reads_wait_for_the_memory_of_unsent_responses(t):
+    """Results without values are built in memory, 8 MB for each of these."""
+    c = start(t, 1)
+    member = c.members[0]
+    write_long_keys(Client(member.client_port), 20_000)
+    request = txn(success=[op_range(*ALL, keys_only=True)])
+    for code, r in burst(member, 'Txn', request, 30):
+        assert code == 0 and len(r.responses[0].response_range.kvs) == 20_000, r
+    check('reads', c, 11)
+    # A nested Txn goes through the log, where nothing can wait.
+    outcomes = {r if code else 'ok' for code, r in burst(member, 'Txn', txn(success=[op_txn(request)]), 85)}
+    assert 'ok' in outcomes and outcomes <= {'ok', 'etcdserver: too many requests'}
+    check('reads in the log', c, 11)
+
+
+def test_an_unread_response_survives_a_compaction(t):
+    member = t.server().start()
+    caller, value = Client(member.client_port), bytes(range(250)) * 4000
+    caller.put(b'a', value)
+    late = h2raw.Peer(member.client_port)
+    stream = late.call(op_put(b'a', b'new', prev_kv=True).request_put, path=KV + 'Put')
+    until('the put is applied', lambda: revision_of(member) == 3)
+    compaction = caller.start(KV + 'Compact', revision=3, physical=True)
+    assert compaction.is_waiting()
+    assert value in late.response(stream)
+    compaction.result()
 
 
 @pytest.mark.nightly

@@ -211,7 +211,10 @@ class Peer:
         """Makes a unary call with flow control and returns the response message. Fails on a reset or if no message
         arrives.
         """
-        sid = self.send_request(path, body)
+        return self.response(self.send_request(path, body))
+
+    def response(self, sid):
+        """Reads the response message of a unary call, like `request`."""
         out = b''
         while True:
             kind, flags, st, payload = self.until(lambda k, fl, st, pl: st == sid and k in (DATA, HEADERS, RST))

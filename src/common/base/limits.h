@@ -11,7 +11,7 @@
 #define LIMIT_REQUEST_BYTES_DEFAULT 1572864
 #define LIMIT_GRPC_OVERHEAD_BYTES 524288 /* receive limit = request limit + this */
 #define LIMIT_TXN_OPS_DEFAULT 128
-/* keys that one write may scan, sized to an election timeout (mvcc/response_size.c) */
+/* keys that one write may scan, sized to an election timeout (mvcc/write_cost.c) */
 #define LIMIT_TXN_KEYS 10000000
 #define LIMIT_RESPONSE_BYTES 2147483647 /* etcd's gRPC send limit */
 /* committed minus applied index; above it, "too many requests" */

@@ -90,7 +90,11 @@ static int apply_normal(struct core *c, const struct raft_entry *e, bool *out_en
         return err;
     }
     struct core_request *r = core_waiter(c, id);
-    struct buf *body = r != NULL && r->kind == CORE_PROPOSE ? core_proposal_of(r)->response : NULL;
+    struct buf *body = NULL;
+    if (r != NULL && r->kind == CORE_PROPOSE) {
+        body = core_proposal_of(r)->response;
+        mvcc_write_stream_to(state_machine_store(c->machine), core_proposal_of(r)->plan);
+    }
     struct apply_result res;
     int64_t rev_before = state_machine_rev(c->machine);
     err = state_machine_apply(c->machine, e, core_alarm_bytes(c), body, &res);

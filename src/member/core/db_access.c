@@ -104,29 +104,14 @@ bool core_is_primary_lessor(struct core *c)
 
 /* ---- cost estimates ---- */
 
-uint64_t core_put_response_bytes(struct core *c, const struct wire_put_req *req)
-{
-    return mvcc_put_response_bytes(core_store(c), req);
-}
-
-uint64_t core_delete_response_bytes(struct core *c, const struct wire_delete_req *req)
-{
-    return mvcc_delete_response_bytes(core_store(c), req);
-}
-
 uint64_t core_delete_write_bytes(struct core *c, const struct wire_delete_req *req)
 {
     return mvcc_delete_write_bytes(core_store(c), req);
 }
 
-uint64_t core_txn_response_bytes(struct core *c, const struct wire_txn_req *req)
+int core_check_write_memory(struct core *c, uint64_t write_bytes)
 {
-    return mvcc_txn_response_bytes(core_store(c), req);
-}
-
-int core_check_memory(struct core *c, uint64_t response_bytes, uint64_t write_bytes)
-{
-    return mvcc_check_memory(core_store(c), response_bytes, write_bytes);
+    return mvcc_check_write_memory(core_store(c), write_bytes);
 }
 
 int core_put_check_lease_size(struct core *c, const struct wire_put_req *req)

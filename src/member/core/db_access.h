@@ -69,21 +69,15 @@ bool core_is_primary_lessor(struct core *c);
 
 /* ---- cost estimates, for rejecting a request before it is proposed ---- */
 
-/* Returns a lower bound for the response size in bytes if `req` were applied now. */
-uint64_t core_put_response_bytes(struct core *c, const struct wire_put_req *req);
-/* Like core_put_response_bytes, for DeleteRange. */
-uint64_t core_delete_response_bytes(struct core *c, const struct wire_delete_req *req);
-/* Like core_put_response_bytes, for a Txn. */
-uint64_t core_txn_response_bytes(struct core *c, const struct wire_txn_req *req);
 /* See mvcc_delete_write_bytes. */
 uint64_t core_delete_write_bytes(struct core *c, const struct wire_delete_req *req);
-/* See mvcc_check_memory. */
-MUST_USE int core_check_memory(struct core *c, uint64_t response_bytes, uint64_t write_bytes);
+/* See mvcc_check_write_memory. */
+MUST_USE int core_check_write_memory(struct core *c, uint64_t write_bytes);
 /* See mvcc_put_check_lease_size. */
 MUST_USE int core_put_check_lease_size(struct core *c, const struct wire_put_req *req);
 /* See mvcc_txn_check_lease_sizes. */
 MUST_USE int core_txn_check_lease_sizes(struct core *c, const struct wire_txn_req *req);
-/* Estimates the work and the response size of `req` (mvcc_txn_cost). The result reveals nothing
+/* Estimates the work and the memory of `req` (mvcc_txn_cost). The result reveals nothing
  * about keys that the user `info` may delete but not read. */
 struct mvcc_txn_cost core_txn_cost(struct core *c, const struct auth_info *info,
                                    const struct wire_txn_req *req);

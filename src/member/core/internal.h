@@ -57,6 +57,7 @@ enum core_stage {
     CORE_STAGE_READ_INDEX,   /* read, until its round is confirmed */
     CORE_STAGE_WAIT_APPLIED, /* read, until applied >= wait */
     CORE_STAGE_READING,      /* read that builds its plan or fetches values */
+    CORE_STAGE_WAIT_MEMORY,  /* read, until other requests have released memory */
     CORE_STAGE_MAINTENANCE,  /* hash, view, defragmentation */
     CORE_STAGE_CATCH_UP,     /* until applied >= wait: reads.catching_up */
     CORE_STAGE_TRANSFER,     /* until the transferee is leader: transfers */
@@ -148,6 +149,7 @@ struct core_reads {
     struct list in_round;
     struct list wait_applied; /* until applied >= wait */
     struct list executing;
+    struct list wait_memory;
     struct list catching_up;
     uint64_t round;        /* ID of the newest round; unique in the cluster (peer-protocol 5.7) */
     uint64_t round_sent;   /* ID of the newest round that Raft accepted */

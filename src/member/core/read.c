@@ -13,6 +13,9 @@
  *
  *     in_round -> wait_applied -> executing (in steps or in a job) -> reply
  *
+ * A read that lacks memory releases what it has, so that no two reads wait for each other. It starts
+ * again when enough is free.
+ *
  * Invariants:
  * - R1 Nothing is read before the read index is applied.
  * - R2 A round is open, sent or dropped, and never two of these.
@@ -23,8 +26,9 @@
 
 enum {
     ROUND_BYTES = 16,
-    STEPS_LONG_MAX = 2,  /* unfinished steps of running reads per Ready */
-    STARTS_LONG_MAX = 4, /* the same limit, including the first steps of new reads */
+    MEMORY_WAIT_MS = 60000, /* unless the client gives up earlier */
+    STEPS_LONG_MAX = 2,     /* unfinished steps of running reads per Ready */
+    STARTS_LONG_MAX = 4,    /* the same limit, including the first steps of new reads */
 };
 
 void core_reads_init(struct core *c)
@@ -32,6 +36,7 @@ void core_reads_init(struct core *c)
     list_init(&c->reads.in_round);
     list_init(&c->reads.wait_applied);
     list_init(&c->reads.executing);
+    list_init(&c->reads.wait_memory);
     list_init(&c->reads.catching_up);
 }
 
@@ -113,6 +118,12 @@ void core_reads_expire(struct core *c)
     }
     while ((r = core_first_expired(c, &c->reads.wait_applied)) != NULL) {
         core_reply(c, r, ERR_RPC_TIMEOUT);
+    }
+    LIST_FOREACH (&c->reads.wait_memory, n) {
+        r = LIST_ENTRY(n, struct core_request, node);
+        if (r->deadline_ms <= c->now_ms) {
+            core_reply(c, r, ERR_RPC_TOO_MANY_REQUESTS);
+        }
     }
 }
 
@@ -229,15 +240,56 @@ static int txn_step(struct core *c, struct core_read *q)
 {
     ensure(q->response != NULL);
     if (q->txn_read == NULL) {
-        q->txn_read = mvcc_txn_read_create(state_machine_store(c->machine), q->txn, q->response);
+        q->txn_read =
+            mvcc_txn_read_create(state_machine_store(c->machine), q->txn, q->response, q->plan);
         q->req.header_rev = state_machine_rev(c->machine);
     }
     int err = mvcc_txn_read_step(q->txn_read, &q->fetch, MVCC_STEP_WORK);
     if (err == 0 && state_machine_is_auth_stale(c->machine, q->auth_revision)) {
+        if (q->plan != NULL && mvcc_plan_is_open(q->plan)) {
+            mvcc_plan_end(q->plan);
+        }
         buf_clear(q->response);
         err = ERR_RPC_AUTH_OLD_REVISION;
     }
     return err;
+}
+
+static struct core_read *first_memory_waiter(const struct core *c)
+{
+    struct list_node *n = list_first(&c->reads.wait_memory);
+    return n == NULL ? NULL : core_read_of(LIST_ENTRY(n, struct core_request, node));
+}
+
+static void wait_for_memory(struct core *c, struct core_read *q)
+{
+    const struct mvcc_store *store = state_machine_store(c->machine);
+    const struct core_read *first = first_memory_waiter(c);
+    core_values_release(q);
+    if (q->wanted_bytes == 0) {
+        q->req.deadline_ms = c->now_ms + MEMORY_WAIT_MS;
+    }
+    q->wanted_bytes = u64_max(q->wanted_bytes, mvcc_memory_wanted(store));
+    q->req.stage = CORE_STAGE_WAIT_MEMORY;
+    /* It does not wait for the whole burst of another client. */
+    if (first != NULL && first->req.client != q->req.client) {
+        list_push_front(&c->reads.wait_memory, &q->req.node);
+    } else {
+        list_push_back(&c->reads.wait_memory, &q->req.node);
+    }
+}
+
+static void memory_waiters_resume(struct core *c)
+{
+    uint64_t promised = 0;
+    for (struct core_read *q; (q = first_memory_waiter(c)) != NULL;) {
+        promised += q->wanted_bytes;
+        if (promised > mvcc_memory_available(state_machine_store(c->machine))) {
+            return;
+        }
+        list_remove(&q->req.node);
+        core_read_local(c, &q->req);
+    }
 }
 
 /* Runs one step of a read whose read index is applied. The request must be in no list. */
@@ -259,6 +311,8 @@ static void read_step(struct core *c, struct core_read *q)
         list_push_back(&c->reads.executing, &q->req.node);
     } else if (err == ERR_COLD) {
         core_job_push(c, CORE_JOB_FETCH, &q->req)->fetch = &q->fetch;
+    } else if (err == ERR_RPC_TOO_MANY_REQUESTS) {
+        wait_for_memory(c, q);
     } else if (err != 0 && !err_is_rpc(err)) {
         core_fail(c, err, "reading");
         core_reply(c, &q->req, ERR_RPC_INTERNAL);
@@ -313,6 +367,7 @@ void core_reads_serve(struct core *c)
     /* reads that got no step go first next time */
     list_splice_back(&runnable, &c->reads.executing);
     list_splice_back(&c->reads.executing, &runnable);
+    memory_waiters_resume(c);
     LIST_FOREACH (&c->reads.wait_applied, n) {
         struct core_request *r = LIST_ENTRY(n, struct core_request, node);
         if (r->wait > state_machine_applied(c->machine)) {
@@ -335,7 +390,7 @@ static void release_read(struct core_read *q)
     if (q->req.kind == CORE_RANGE) {
         mvcc_plan_end(q->plan);
     } else if (q->req.kind == CORE_TXN_READ) {
-        buf_clear(q->response);
+        buf_deinit(q->response);
     }
     core_values_release(q);
 }
@@ -390,6 +445,7 @@ void core_reads_stop(struct core *c)
     ensure(c->is_stopping);
     core_abort_all(c, &c->reads.in_round, ERR_RPC_STOPPED);
     core_abort_all(c, &c->reads.wait_applied, ERR_RPC_STOPPED);
+    core_abort_all(c, &c->reads.wait_memory, ERR_RPC_STOPPED);
     LIST_FOREACH (&c->reads.executing, n) {
         core_read_cancel(c, LIST_ENTRY(n, struct core_request, node), ERR_RPC_STOPPED);
     }
@@ -409,7 +465,7 @@ void core_reads_status(const struct core *c, struct core_status *out)
 bool core_has_reads(const struct core *c)
 {
     return !list_is_empty(&c->reads.in_round) || !list_is_empty(&c->reads.wait_applied) ||
-           !list_is_empty(&c->reads.executing);
+           !list_is_empty(&c->reads.executing) || !list_is_empty(&c->reads.wait_memory);
 }
 
 void core_reads_check(const struct core *c)

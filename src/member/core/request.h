@@ -106,6 +106,7 @@ struct core_proposal {
     /* Output. */
     /* the response body, without header, is appended; NULL: discard it */
     struct buf *response;
+    struct mvcc_plan *plan; /* the rest of a large response (mvcc_write_stream_to); may be NULL */
     /* Private. */
     size_t counted_bytes; /* counted in core_inflight.bytes */
     /* physical compaction: the records are removed but not yet committed */
@@ -123,12 +124,14 @@ struct core_read {
     const struct wire_range_req *range;
     const struct wire_txn_req *txn;
     /* Output. */
-    /* CORE_RANGE: the caller's storage; on success the caller must end the plan */
+    /* CORE_RANGE: the caller's storage; on success the caller must end the plan.
+     * CORE_TXN_READ: as in core_proposal. */
     struct mvcc_plan *plan;
     struct buf *response; /* CORE_TXN_READ: the response body, without header, is appended */
     /* Private. */
     uint64_t auth_revision; /* at which it was authorized */
     uint32_t db_generation; /* of the database that it reads */
+    uint64_t wanted_bytes;  /* of memory, if it had to wait for that */
     struct mvcc_fetch fetch;
     struct mvcc_txn *txn_read; /* TXN_READ */
 };

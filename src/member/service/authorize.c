@@ -8,8 +8,8 @@
  * at once. Any other request waits for a ReadIndex and is checked again, and only that second check
  * rejects it. The check at apply time remains authoritative.
  *
- * Range deletes and permission grants always wait for a ReadIndex, because a member that lags would
- * check them against old data.
+ * Range deletes, range compares and permission grants always wait for a ReadIndex, because a member
+ * that lags would check them against old data.
  *
  * A waiting request holds a copy of its body but not the decoded Txn, which can be 40 times larger.
  *

@@ -45,7 +45,7 @@ static void on_core_reply(struct core_request *r)
         return;
     }
     /* The client has disconnected, so only release the resources of the reply. */
-    if (r->err == 0 && r->kind == CORE_RANGE) {
+    if (mvcc_plan_is_open(&sc->plan)) {
         mvcc_plan_end(&sc->plan);
     } else if (r->err == 0 && r->kind == CORE_VIEW) {
         backend_view_release(sc->view.view);
@@ -240,12 +240,10 @@ bool service_outcome(struct grpc_call *call, struct service_outcome *out)
     if (sc == NULL || sc->req.header_rev == 0) {
         return false;
     }
-    /* respond_large frees larger ones */
-    bool has_response = grpc_call_summary(call)->response_len <= SERVICE_BUF_KEEP_BYTES;
     bool is_txn = strcmp(grpc_call_method(call)->name, "Txn") == 0;
     int err = is_txn ? service_varint_field(buf_slice(&sc->response), 2, &is_success) : 0;
     *out = (struct service_outcome){.revision = sc->req.header_rev,
-                                    .has_branch = is_txn && has_response && err == 0,
+                                    .has_branch = is_txn && err == 0,
                                     .is_success = is_success != 0};
     return true;
 }
@@ -370,7 +368,7 @@ struct buf *service_scratch(struct service *s)
     return &s->scratch;
 }
 
-/* Sends by reference, to avoid a third copy of a response that may be gigabytes. */
+/* Sends by reference, to avoid a third copy. */
 static void respond_large(struct service_call *sc, struct slice header)
 {
     struct rcbuf *message = rcbuf_create(header.len + sc->response.len);

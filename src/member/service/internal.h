@@ -399,6 +399,8 @@ void compactor_destroy(struct service *s);
 int64_t service_new_lease_id(struct service *s);
 /* on_reply of Range (range_response.c). */
 void range_respond(struct service_call *sc);
+/* Like service_respond, for a response that may continue in sc->plan. */
+void kv_respond(struct service_call *sc);
 /* on_reply of RangeStream. */
 void range_stream_respond(struct service_call *sc);
 /* Sends the next chunk, or ends the stream. */

@@ -19,28 +19,19 @@ static struct service *service_of(struct grpc_call *call)
     return grpc_call_service(call);
 }
 
-/* Checks the expected response size before the request runs. Afterward, a rejection would lose the
- * result of a write. */
-static int check_response_size(struct grpc_call *call, uint64_t bytes)
+/* Returns true if the client must read its responses before it may start another read. */
+static bool has_unread_responses(const struct grpc_call *call)
 {
-    int err = core_check_memory(service_of(call)->core, bytes, 0);
-    if (err != 0) {
-        return err;
-    }
-    uint64_t always_allowed =
-        grpc_call_has_response_backlog(call) ? GRPC_RESPONSE_TINY : GRPC_RESPONSE_SMALL;
-    return bytes > always_allowed && grpc_call_is_over_response_quota(call)
-               ? ERR_RPC_TOO_MANY_REQUESTS
-               : 0;
+    return grpc_call_has_response_backlog(call) && grpc_call_is_over_response_quota(call);
 }
 
 static struct service_call *proposal_begin(struct grpc_call *call, uint32_t which,
                                            struct slice body)
 {
-    struct service_call *sc =
-        service_call_begin(service_of(call), call, CORE_PROPOSE, service_respond);
+    struct service_call *sc = service_call_begin(service_of(call), call, CORE_PROPOSE, kv_respond);
     sc->proposal.which = which;
     sc->proposal.body = body;
+    sc->proposal.plan = &sc->plan;
     return sc;
 }
 
@@ -51,12 +42,7 @@ static int put_check_cost(struct service_call *sc, const struct auth_info *ident
     if (wire_put_req_decode(sc->proposal.body, &put) != 0) {
         return 0;
     }
-    struct core *core = sc->service->core;
-    int err = core_put_check_lease_size(core, &put);
-    if (err != 0 || !grpc_call_is_over_response_quota(sc->call)) {
-        return err;
-    }
-    return check_response_size(sc->call, core_put_response_bytes(core, &put));
+    return core_put_check_lease_size(sc->service->core, &put);
 }
 
 static void put_on_message(struct grpc_call *call, struct slice msg)
@@ -75,7 +61,7 @@ static void put_on_message(struct grpc_call *call, struct slice msg)
     struct service_call *sc = proposal_begin(call, WIRE_INTERNAL_PUT, msg);
     sc->proposal.quota_cost = apply_put_cost(&put);
     sc->proposal.reject_err = mvcc_put_validate(&put);
-    sc->check_cost = put.prev_kv || put.lease != 0 ? put_check_cost : NULL;
+    sc->check_cost = put.lease != 0 ? put_check_cost : NULL;
     service_call_propose(sc);
     buf_deinit(&canonical);
 }
@@ -88,8 +74,7 @@ static int delete_check_cost(struct service_call *sc, const struct auth_info *id
         return 0;
     }
     struct core *core = sc->service->core;
-    int err = core_check_memory(core, 0, core_delete_write_bytes(core, &del));
-    return err != 0 ? err : check_response_size(sc->call, core_delete_response_bytes(core, &del));
+    return core_check_write_memory(core, core_delete_write_bytes(core, &del));
 }
 
 static void delete_on_message(struct grpc_call *call, struct slice msg)
@@ -112,7 +97,7 @@ static void delete_on_message(struct grpc_call *call, struct slice msg)
     }
     struct service_call *sc = proposal_begin(call, WIRE_INTERNAL_DELETE_RANGE, msg);
     sc->needs_read_index = del.range_end.len > 0;
-    sc->check_cost = del.prev_kv || sc->needs_read_index ? delete_check_cost : NULL;
+    sc->check_cost = sc->needs_read_index ? delete_check_cost : NULL;
     service_call_propose(sc);
     buf_deinit(&canonical);
 }
@@ -167,60 +152,34 @@ static bool is_txn_wide(const struct wire_txn_req *t)
     return are_ops_wide(t->success, t->success_count) || are_ops_wide(t->failure, t->failure_count);
 }
 
-/* A Txn that goes through the log delays all later writes on every member, so its work is limited.
- * Its response is built in memory as a whole, so the client is charged for it in advance. */
+/* A Txn that goes through the log delays all later writes on every member, so its work is limited. */
 static int txn_check_cost(struct service_call *sc, const struct auth_info *identity)
 {
     const struct wire_txn_req *t = &sc->txn;
     struct core *core = sc->service->core;
-    bool is_wide = is_txn_wide(t);
     int err = core_txn_check_lease_sizes(core, t);
-    if (err != 0 || (!is_wide && !grpc_call_is_over_response_quota(sc->call))) {
-        return err;
-    }
-    err = check_response_size(sc->call, core_txn_response_bytes(core, t));
-    if (err != 0 || !is_wide) {
+    if (err != 0 || !is_txn_wide(t)) {
         return err;
     }
     struct mvcc_txn_cost cost = core_txn_cost(core, identity, t);
-    if (sc->req.kind == CORE_PROPOSE && cost.work > LIMIT_TXN_KEYS) {
+    if (cost.work > LIMIT_TXN_KEYS) {
         return ERR_RPC_TXN_TOO_LONG;
     }
-    err = core_check_memory(core, 0, cost.write_bytes);
-    if (err != 0 || cost.response_bytes <= GRPC_RESPONSE_SMALL) {
-        return err;
-    }
-    bool is_reserved = !grpc_call_is_over_response_quota(sc->call) &&
-                       grpc_call_reserve(sc->call, cost.response_bytes);
-    return is_reserved ? 0 : ERR_RPC_TOO_MANY_REQUESTS;
-}
-
-/* The core authorizes a read at its read index. If the applied state does not permit the caller,
- * the estimate is skipped and the core decides. */
-static int txn_read_check_cost(struct service_call *sc)
-{
-    struct core *core = sc->service->core;
-    struct auth_info identity = {.user = SLICE_NULL};
-    if (!is_txn_wide(&sc->txn) && !grpc_call_is_over_response_quota(sc->call)) {
-        return 0;
-    }
-    bool is_permitted = service_identify(sc->call, &identity) == 0 &&
-                        apply_authorize_txn(core_apply(core), &identity, &sc->txn) == 0;
-    return is_permitted ? txn_check_cost(sc, &identity) : 0;
+    return core_check_write_memory(core, cost.write_bytes);
 }
 
 static void txn_read(struct service_call *sc)
 {
     service_call_set_kind(sc, CORE_TXN_READ);
     bool is_large = sc->arena.used > SERVICE_ARENA_BYTES; /* stays decoded until the response */
-    int err = is_large && !grpc_call_reserve(sc->call, sc->arena.used) ? ERR_RPC_TOO_MANY_REQUESTS
-                                                                       : txn_read_check_cost(sc);
-    if (err != 0) {
-        service_reject(sc->call, err);
+    if (has_unread_responses(sc->call) ||
+        (is_large && !grpc_call_reserve(sc->call, sc->arena.used))) {
+        service_reject(sc->call, ERR_RPC_TOO_MANY_REQUESTS);
         service_call_end(sc);
         return;
     }
     sc->read.txn = &sc->txn;
+    sc->read.plan = &sc->plan;
     sc->read.is_serializable = mvcc_txn_is_serializable(&sc->txn);
     service_call_read(sc);
 }
@@ -235,10 +194,11 @@ static void txn_write(struct service_call *sc, struct slice msg, int rejection)
     }
     sc->proposal.which = WIRE_INTERNAL_TXN;
     sc->proposal.body = msg;
+    sc->proposal.plan = &sc->plan;
     sc->proposal.quota_cost = apply_txn_cost(&sc->txn);
     sc->proposal.reject_err = rejection;
     sc->check_cost = txn_check_cost;
-    sc->needs_read_index = mvcc_txn_deletes_range(&sc->txn);
+    sc->needs_read_index = mvcc_txn_has_replicated_scan(&sc->txn);
     service_call_propose(sc);
     buf_deinit(&canonical);
 }
@@ -284,7 +244,7 @@ static void txn_start(struct service_call *sc)
 
 static void txn_on_caller_confirmed(struct service_call *sc)
 {
-    sc->on_reply = service_respond;
+    sc->on_reply = kv_respond;
     if (sc->req.err != 0) {
         service_respond(sc);
         return;
@@ -300,7 +260,7 @@ static void txn_on_message(struct grpc_call *call, struct slice msg)
         service_reject(call, ERR_RPC_TOO_MANY_OPS);
         return;
     }
-    struct service_call *sc = service_call_begin(s, call, CORE_PROPOSE, service_respond);
+    struct service_call *sc = service_call_begin(s, call, CORE_PROPOSE, kv_respond);
     (void)service_call_retain_message(sc, msg);
     if (msg.len < TXN_LARGE_BYTES || service_check_access(call, SERVICE_ANY_USER) == 0) {
         txn_start(sc);
@@ -329,8 +289,7 @@ static void range_start(struct grpc_call *call, struct slice msg, bool is_stream
         service_report_range(call, sc->range.key, sc->range.range_end, NULL);
     }
     err = mvcc_range_validate(&sc->range, service_rules(sc->service), is_stream);
-    if (err == 0 && grpc_call_has_response_backlog(call) &&
-        grpc_call_is_over_response_quota(call)) {
+    if (err == 0 && has_unread_responses(call)) {
         err = ERR_RPC_TOO_MANY_REQUESTS;
     }
     if (err != 0) {

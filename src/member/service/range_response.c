@@ -10,10 +10,12 @@
  *
  *     source: [header][mvcc_plan_next ... ERR_COLD -> slice job -> its bytes ...]
  *
- * RangeStream uses the same source, split into messages by mvcc_plan_chunk.
+ * RangeStream uses the same source, split into messages by mvcc_plan_chunk. So does a large response
+ * to a Txn or a write, which the store leaves as a plan.
  *
  * Slices grow up to LIMIT_PLAN_CHUNK_BYTES and count against the client's quota of unsent bytes
  * (http/client_quota.h). The first ones are small, so that many barely read responses cost little.
+ * A stream whose client is over that quota waits.
  * A stream that makes no progress for LIMIT_PLAN_HOLD_MS is reset, so that a stalled reader cannot
  * block compaction.
  */
@@ -23,7 +25,7 @@
 #include "http/client_quota.h"
 #include "service/internal.h"
 
-enum { SLICE_FIRST_BYTES = 64 << 10 };
+enum { SLICE_FIRST_BYTES = 64 << 10, QUOTA_WAIT_MS = 10, QUOTA_WAIT_MAX_MS = 320 };
 
 struct range_source {
     struct grpc_source source;
@@ -45,8 +47,9 @@ struct range_source {
     struct env_job job;
     struct env_timer hold_timer;
     struct env_timer retry_timer;
-    unsigned attempts; /* to read this slice */
-    int job_err;       /* ERR_AGAIN while a retry is pending */
+    uint64_t quota_wait_ms; /* the last pause for the quota; 0: it does not wait */
+    unsigned attempts;      /* to read this slice */
+    int job_err;            /* ERR_AGAIN while a retry is pending */
     bool is_reading;
     bool has_source; /* gRPC holds the source and will call close */
     bool is_plan_ended;
@@ -62,24 +65,29 @@ static void quota_release(struct range_source *rs)
     rs->charged = 0;
 }
 
-/* Charges the next slice to the client's quota, falling back to the smallest size. Returns false if
- * the quota is exceeded. */
-static bool quota_acquire(struct range_source *rs)
+static void quota_acquire(struct range_source *rs, size_t bytes)
+{
+    rs->charged += bytes;
+    (void)client_quota_acquire(grpc_call_quota(rs->call), CLIENT_QUOTA_UNSENT_BYTES, bytes);
+}
+
+/* Returns true if the next slice may be read. Otherwise schedules another pull. */
+static bool quota_await(struct range_source *rs)
 {
     struct client_quota *share = grpc_call_quota(rs->call);
-    quota_release(rs);
-    enum client_quota_status over =
-        client_quota_acquire(share, CLIENT_QUOTA_UNSENT_BYTES, rs->slice_max);
-    rs->charged = rs->slice_max;
-    if (over != CLIENT_QUOTA_OK && rs->slice_max > SLICE_FIRST_BYTES) {
+    struct env_exec *exec = driver_env(rs->sc->service->driver)->exec;
+    quota_release(rs); /* or the streams of a client would wait for each other's plans */
+    if (client_quota_is_exhausted(share, CLIENT_QUOTA_UNSENT_BYTES)) {
         rs->slice_max = SLICE_FIRST_BYTES;
-        return quota_acquire(rs);
     }
-    if (over != CLIENT_QUOTA_OK) {
-        client_quota_log_rejection(share, CLIENT_QUOTA_UNSENT_BYTES, over,
-                                   env_mono_ms(driver_env(rs->sc->service->driver)));
+    if (client_quota_check(share, CLIENT_QUOTA_UNSENT_BYTES) == CLIENT_QUOTA_OK) {
+        rs->quota_wait_ms = 0;
+        exec->ops->timer_stop(exec, &rs->retry_timer);
+        return true;
     }
-    return over == CLIENT_QUOTA_OK;
+    rs->quota_wait_ms = u64_min(u64_max(2 * rs->quota_wait_ms, QUOTA_WAIT_MS), QUOTA_WAIT_MAX_MS);
+    exec->ops->timer_start(exec, &rs->retry_timer, rs->quota_wait_ms);
+    return false;
 }
 
 static void slice_run(struct env_job *job)
@@ -137,18 +145,26 @@ static void slice_submit(struct range_source *rs)
 static void on_retry_timer(struct env_timer *t)
 {
     struct range_source *rs = container_of(t, struct range_source, retry_timer);
-    if (!rs->is_plan_ended) {
+    if (rs->is_plan_ended) {
+        return;
+    }
+    if (rs->quota_wait_ms == 0) {
         slice_submit(rs);
+    } else if (rs->call != NULL && rs->has_source) {
+        grpc_call_resume(rs->call);
     }
 }
 
 static int slice_start(struct range_source *rs)
 {
-    int err = quota_acquire(rs) ? mvcc_plan_fragment(&rs->sc->plan, rs->slice_max, &rs->slice)
-                                : ERR_RPC_TOO_MANY_REQUESTS;
+    if (!quota_await(rs)) {
+        return ERR_AGAIN;
+    }
+    int err = mvcc_plan_fragment(&rs->sc->plan, rs->slice_max, &rs->slice);
     if (err != 0) {
         return err;
     }
+    quota_acquire(rs, mvcc_fragment_size(rs->slice));
     rs->slice_max = rs->slice_max < LIMIT_PLAN_CHUNK_BYTES ? 2 * rs->slice_max : rs->slice_max;
     rs->slice_offset = 0;
     rs->attempts = 0;
@@ -178,7 +194,7 @@ static void pull_slice(struct range_source *rs, struct mvcc_sink *out)
     }
 }
 
-/* Returns ERR_AGAIN if a slice job was started. */
+/* Returns ERR_AGAIN if it waits for a slice. */
 static int pull_plan(struct range_source *rs, struct mvcc_sink *out)
 {
     while (!rs->is_kvs_done && out->len < out->cap) {
@@ -222,7 +238,8 @@ static int recheck(struct range_source *rs)
 {
     struct service_call *sc = rs->sc;
     struct auth_info identity;
-    if (rs->auth_epoch == sc->service->rechecks.epoch) {
+    /* Any other request has completed, and a write must not lose its result. */
+    if (rs->auth_epoch == sc->service->rechecks.epoch || sc->req.kind != CORE_RANGE) {
         return 0;
     }
     rs->auth_epoch = sc->service->rechecks.epoch;
@@ -241,7 +258,6 @@ static int source_pull(struct grpc_source *src, uint8_t *dst, size_t max, size_t
                                   : rs->job_err;
     err = err == 0 ? recheck(rs) : err;
     if (err == 0) {
-        hold_timer_restart(rs);
         rs->head_offset +=
             copy_some(&out, rs->head.data + rs->head_offset, rs->head.len - rs->head_offset);
         err = pull_plan(rs, &out);
@@ -249,6 +265,9 @@ static int source_pull(struct grpc_source *src, uint8_t *dst, size_t max, size_t
     if (err == 0 && rs->is_kvs_done) {
         rs->trailer_offset +=
             copy_some(&out, rs->trailer + rs->trailer_offset, rs->trailer_len - rs->trailer_offset);
+    }
+    if (out.len > 0) {
+        hold_timer_restart(rs);
     }
     *out_n = out.len;
     return err;
@@ -265,6 +284,8 @@ static struct range_source *source_new(struct service_call *sc, const struct grp
     rs->slice_max = SLICE_FIRST_BYTES;
     rs->hold_timer.fire = on_hold_timer;
     rs->retry_timer.fire = on_retry_timer;
+    hold_timer_restart(rs);
+    quota_acquire(rs, sc->plan.charged_bytes); /* so that a stalled client is evicted */
     return rs;
 }
 
@@ -288,6 +309,7 @@ static int response_begin(struct service_call *sc, const struct wire_header *h, 
                           struct buf *out)
 {
     wire_append_header(out, h);
+    buf_append_slice(out, buf_slice(&sc->response));
     buf_reserve(out, total - out->len);
     struct mvcc_sink sink = {.data = out->data, .len = out->len, .cap = total};
     int err = mvcc_plan_next(&sc->plan, &sink);
@@ -304,7 +326,7 @@ void range_respond(struct service_call *sc)
     }
     struct wire_header h = service_header(sc->service, sc->req.header_rev);
     uint64_t head = 1 + varint_len(wire_header_size(&h)) + wire_header_size(&h);
-    uint64_t total = head + sc->plan.body_bytes;
+    uint64_t total = head + sc->response.len + sc->plan.body_bytes;
     struct buf *out = service_scratch(sc->service);
     bool is_small = total <= (grpc_call_has_response_backlog(sc->call) ? GRPC_RESPONSE_TINY
                                                                        : SERVICE_INLINE_BYTES);
@@ -320,9 +342,24 @@ void range_respond(struct service_call *sc)
         buf_append_slice(&rs->head, buf_slice(out));
     } else {
         wire_append_header(&rs->head, &h);
+        buf_append_slice(&rs->head, buf_slice(&sc->response));
     }
     rs->has_source = true;
-    grpc_call_respond_source(sc->call, total, &rs->source);
+    if (sc->req.kind == CORE_PROPOSE) {
+        grpc_call_finish_source(sc->call, total, &rs->source);
+    } else {
+        grpc_call_respond_source(sc->call, total, &rs->source);
+    }
+}
+
+void kv_respond(struct service_call *sc)
+{
+    if (mvcc_plan_is_open(&sc->plan)) {
+        ensure(sc->req.err == 0);
+        range_respond(sc);
+    } else {
+        service_respond(sc);
+    }
 }
 
 /* ---- RangeStream ---- */

@@ -643,7 +643,7 @@ void grpc_call_send_source(struct grpc_call *call, uint64_t total_len, struct gr
     flush_soon(call);
 }
 
-void grpc_call_respond_source(struct grpc_call *call, uint64_t total_len, struct grpc_source *src)
+void grpc_call_finish_source(struct grpc_call *call, uint64_t total_len, struct grpc_source *src)
 {
     if (total_len > LIMIT_RESPONSE_BYTES) {
         src->ops->close(src);
@@ -653,6 +653,13 @@ void grpc_call_respond_source(struct grpc_call *call, uint64_t total_len, struct
         grpc_call_fail_code(call, GRPC_RESOURCE_EXHAUSTED, text);
         return;
     }
+    call->summary.response_len = total_len;
+    grpc_call_send_source(call, total_len, src);
+    finish_ok(call);
+}
+
+void grpc_call_respond_source(struct grpc_call *call, uint64_t total_len, struct grpc_source *src)
+{
     /* A local call copies part of its source into the HTTP connection, even if nothing is read. */
     if (call->sink != NULL && total_len > GRPC_RESPONSE_SMALL &&
         grpc_call_is_over_response_quota(call)) {
@@ -660,9 +667,7 @@ void grpc_call_respond_source(struct grpc_call *call, uint64_t total_len, struct
         grpc_call_fail_code(call, GRPC_RESOURCE_EXHAUSTED, err_text(ERR_RPC_TOO_MANY_REQUESTS));
         return;
     }
-    call->summary.response_len = total_len;
-    grpc_call_send_source(call, total_len, src);
-    finish_ok(call);
+    grpc_call_finish_source(call, total_len, src);
 }
 
 void grpc_call_resume(struct grpc_call *call)

@@ -219,8 +219,9 @@ struct grpc_source {
 
 /* Final response for any kind of method: one message of exactly `total_len` bytes from `src`, then
  * OK. Above LIMIT_RESPONSE_BYTES, closes the source and fails the call with etcd's
- * RESOURCE_EXHAUSTED text. It also rejects a large response to a local call that is over its response
- * quota, so use it only for reads. */
+ * RESOURCE_EXHAUSTED text. */
+void grpc_call_finish_source(struct grpc_call *call, uint64_t total_len, struct grpc_source *src);
+/* The same for a read. It rejects a large response to a local call that is over its response quota. */
 void grpc_call_respond_source(struct grpc_call *call, uint64_t total_len, struct grpc_source *src);
 /* Queues one stream message of exactly `total_len` bytes from `src`. Requires total_len <=
  * LIMIT_RESPONSE_BYTES. Only one source may be active, and later messages follow it. on_writable is

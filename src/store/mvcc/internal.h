@@ -49,11 +49,12 @@ struct mvcc_compaction {
 
 /* State of the write in progress (write.c). */
 struct write_steps {
-    bool is_suspended;    /* between two steps */
-    bool is_multistep;    /* it was suspended after its first change */
-    size_t op;            /* the lease key or event offset to resume at */
-    struct buf key;       /* where a range delete resumes; empty otherwise */
-    struct mvcc_txn *txn; /* reused for each Txn and DeleteRange */
+    bool is_suspended;        /* between two steps */
+    bool is_multistep;        /* it was suspended after its first change */
+    size_t op;                /* the lease key or event offset to resume at */
+    struct buf key;           /* where a range delete resumes; empty otherwise */
+    struct mvcc_txn *txn;     /* reused for each Txn and DeleteRange */
+    struct mvcc_plan *stream; /* see mvcc_write_stream_to */
     struct mvcc_fetch fetch;
     uint64_t ops_at_suspend; /* operation count when the write was suspended */
     int64_t last_rev;        /* revision of the last multi-step write */
@@ -90,6 +91,7 @@ struct mvcc_store {
     uint64_t ops_at_begin; /* operation count at write_begin */
     struct step step;
     uint64_t charged_bytes; /* by all plans and Txns */
+    uint64_t refused_bytes; /* of the last charge that did not fit */
     struct buf key_buf;     /* scratch space for joining a key's prefix and suffix */
 };
 
@@ -134,7 +136,6 @@ enum {
 };
 enum {
     FETCH_HINT_OPS = 64, /* later operations or compares whose records a fetch includes */
-    RESPONSE_COPIES = 2, /* the body, and the message that the service makes of it */
 };
 
 /* Starts a step with a budget of `work`. Steps do not nest. */
@@ -149,7 +150,7 @@ static inline bool step_is_spent(const struct mvcc_store *s)
 }
 
 /* Changes the memory of a plan or Txn from *charged to `bytes`. Errors:
- * ERR_RPC_RESPONSE_NEEDS_MEMORY, or ERR_RPC_TOO_MANY_REQUESTS if it would fit without other reads. */
+ * ERR_RPC_RESPONSE_NEEDS_MEMORY, or ERR_RPC_TOO_MANY_REQUESTS if it would fit alone. */
 MUST_USE int memory_charge(struct mvcc_store *s, uint64_t *charged, uint64_t bytes);
 
 /* Returns all memory of a plan or Txn. */
@@ -186,8 +187,9 @@ void write_put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice 
                    struct slice value, int64_t lease);
 /* Adds the tombstone of the live key at `pos` to the write. */
 void write_delete_one(struct mvcc_store *s, struct keyindex_pos *pos);
-/* Checks that the lease of a put in a Txn exists, and its key too if ignore_value or ignore_lease is
- * set. The order depends on the compatibility version. */
+/* Checks that the lease of a put exists, and its key too if ignore_value or ignore_lease is set. */
+MUST_USE int write_put_check(const struct mvcc_store *s, const struct wire_put_req *req);
+/* The same in a Txn, where the order depends on the compatibility version. */
 MUST_USE int write_txn_put_check(const struct mvcc_store *s, const struct wire_put_req *req);
 /* Returns true if the put reads the key's old record. `body` may be NULL. */
 bool write_put_needs_record(const struct wire_put_req *req, const struct buf *body);
@@ -204,6 +206,8 @@ struct keysum write_range_sum(const struct mvcc_store *s, const struct keyrange 
 
 /* Creates an idle Txn. Free it with mvcc_txn_destroy. */
 struct mvcc_txn *txn_create(struct mvcc_store *s, bool is_write);
+/* Implements mvcc_apply_put for a request with prev_kv. */
+MUST_USE int txn_apply_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body);
 
 /* Progress in the compares of one Txn. It is zero before the first and after the last. */
 struct compare_cursor {
@@ -247,6 +251,8 @@ void plan_rows_destroy(struct mvcc_plan *plan);
 
 /* ---- range_serialize.c ---- */
 
+/* Returns the next item, which must exist, and counts it as sent. */
+struct mvcc_item plan_take_item(struct mvcc_plan *plan);
 /* Appends to items[] and counts the item as loaded. */
 void plan_items_add(struct mvcc_plan *plan, struct mvcc_item item);
 /* Appends a KeyValue to kv_bytes and returns its size. */

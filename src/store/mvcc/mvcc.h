@@ -52,6 +52,7 @@ enum {
     MVCC_STEP_KEYS = 4096, /* keys visited per compaction step */
     /* a compaction step ends after reading this much of the file */
     MVCC_STEP_BYTES = 8 << 20,
+    MVCC_RESPONSE_INLINE_BYTES = 2048, /* see mvcc_write_stream_to */
     MVCC_STEP_WORK = 16384,     /* per step of a request, in index entries visited: about 2 ms */
     MVCC_PREFETCH_KEYS_MAX = 8, /* larger batches evict each other from the CPU cache */
     /* most that a compaction step is charged for rewriting one database leaf */
@@ -80,7 +81,7 @@ struct mvcc_options {
     const struct compat_state *compat;
     uint32_t refill_items; /* items that a plan buffers; 0 = MVCC_REFILL_ITEMS */
     uint32_t write_keys;   /* keys changed per step; 0 = as MVCC_STEP_WORK allows */
-    /* Bytes for a sort, or for the response of a Txn or DeleteRange. Concurrent reads share them.
+    /* Bytes for all sorts and responses together, until they are sent.
      * 0 = unlimited. */
     uint64_t request_memory_max;
     /* Called inside the write, once per change, in revision order. May be NULL. */
@@ -239,9 +240,14 @@ void mvcc_prefetch_index(const struct mvcc_store *s, const struct slice *keys, s
  * ERR_CORRUPT or a read error the write stays suspended, so that no part of it is committed. */
 MUST_USE int mvcc_apply_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body);
 /* Like mvcc_apply_put, for DeleteRange. With ERR_RPC_RESPONSE_DROPPED the write has taken effect,
- * but its response did not fit. */
+ * but its response did not fit. If it changed nothing, the error names the reason instead. */
 MUST_USE int mvcc_apply_delete(struct mvcc_store *s, const struct wire_delete_req *req,
                                struct buf *body);
+struct mvcc_plan;
+/* Sets where the following writes with a `body` leave a response above MVCC_RESPONSE_INLINE_BYTES, or
+ * NULL to copy it all into `body`. `plan` must not be open. If it is open after a successful write,
+ * the response is `body` followed by the plan's output, and the caller must end the plan. */
+void mvcc_write_stream_to(struct mvcc_store *s, struct mvcc_plan *plan);
 /* Returns the fetch that a write waits for after ERR_COLD. The store owns it. */
 struct mvcc_fetch *mvcc_write_fetch(struct mvcc_store *s);
 /* Returns true between the steps of a write. */
@@ -250,19 +256,12 @@ bool mvcc_write_is_suspended(const struct mvcc_store *s);
 bool mvcc_write_is_multistep(const struct mvcc_store *s);
 /* Returns the revision of the last multi-step write, or 0. It may have millions of records. */
 int64_t mvcc_last_multistep_rev(const struct mvcc_store *s);
-/* Returns a lower bound for the response size if `req` were applied now, so that the proposer can
- * reject it early. */
-uint64_t mvcc_put_response_bytes(const struct mvcc_store *s, const struct wire_put_req *req);
-/* Like mvcc_put_response_bytes, for DeleteRange. */
-uint64_t mvcc_delete_response_bytes(const struct mvcc_store *s, const struct wire_delete_req *req);
 /* Estimates the memory that the tombstones of `req` would need until they are committed. */
 uint64_t mvcc_delete_write_bytes(const struct mvcc_store *s, const struct wire_delete_req *req);
-/* Checks estimates, in bytes, against the limits. Returns 0, ERR_RPC_RESPONSE_TOO_LARGE,
- * ERR_RPC_RESPONSE_NEEDS_MEMORY or ERR_RPC_WRITE_NEEDS_MEMORY. */
-MUST_USE int mvcc_check_memory(const struct mvcc_store *s, uint64_t response_bytes,
-                               uint64_t write_bytes);
+/* Returns ERR_RPC_WRITE_NEEDS_MEMORY if changes of this many bytes exceed the limit, otherwise 0. */
+MUST_USE int mvcc_check_write_memory(const struct mvcc_store *s, uint64_t write_bytes);
 /* Returns ERR_RPC_LEASE_NEEDS_MEMORY if the put would add a key to a lease whose revocation already
- * exceeds those limits, otherwise 0. The revocation itself cannot be rejected. */
+ * exceeds that limit, otherwise 0. The revocation itself cannot be rejected. */
 MUST_USE int mvcc_put_check_lease_size(const struct mvcc_store *s, const struct wire_put_req *req);
 /* Deletes the lease's keys in byte order as one revision, then removes the lease. Returns
  * ERR_RPC_LEASE_NOT_FOUND, or ERR_AGAIN like mvcc_apply_delete. */
@@ -300,6 +299,13 @@ void mvcc_hold_remove(struct mvcc_hold *hold);
 /* Returns true while a plan, hash or other reader holds a revision. */
 bool mvcc_has_holds(const struct mvcc_store *s);
 
+/* Returns the bytes to wait for, after a step of a read has returned ERR_RPC_TOO_MANY_REQUESTS. */
+uint64_t mvcc_memory_wanted(const struct mvcc_store *s);
+/* Returns the unused bytes of mvcc_options.request_memory_max. */
+uint64_t mvcc_memory_available(const struct mvcc_store *s);
+
+/* The location of a record. With `main` 0, it is a *literal*: the next `len` bytes of the plan's
+ * kv_bytes, sent as they are. `sub` is then 1 if prev_kvs follow. */
 struct mvcc_item {
     int64_t main;
     uint32_t sub;
@@ -307,9 +313,10 @@ struct mvcc_item {
 };
 
 enum mvcc_plan_mode {
-    MVCC_PLAN_SINGLE, /* at most one item, stored inline */
-    MVCC_PLAN_LAZY,   /* key order; items are reloaded from the index in batches */
-    MVCC_PLAN_SORTED, /* all items are in memory */
+    MVCC_PLAN_SINGLE,   /* at most one item, stored inline */
+    MVCC_PLAN_LAZY,     /* key order; items are reloaded from the index in batches */
+    MVCC_PLAN_SORTED,   /* all items are in memory */
+    MVCC_PLAN_RESPONSE, /* the same, with literals: the response of a Txn or a write */
 };
 
 /* The result of a range request and the progress of sending it. The caller owns the struct and must
@@ -321,7 +328,8 @@ struct mvcc_plan {
     bool more;
     bool is_built; /* if false, call mvcc_plan_build */
     uint64_t item_count;
-    uint64_t body_bytes; /* size of the response without its header: kvs, more, count */
+    uint64_t body_bytes;    /* size of the response without its header: kvs, more, count */
+    uint64_t charged_bytes; /* against mvcc_options.request_memory_max */
 
     /* Private. */
     enum mvcc_plan_mode mode;
@@ -363,8 +371,13 @@ struct mvcc_plan {
     struct buf scan_key;    /* where the build resumes */
     struct buf load_key;    /* where loading resumes */
     struct plan_rows *rows; /* set until the sort is finished */
-    uint64_t charged_bytes; /* against mvcc_options.request_memory_max */
 };
+
+/* Returns true until mvcc_plan_end, and false for a zeroed struct. */
+static inline bool mvcc_plan_is_open(const struct mvcc_plan *plan)
+{
+    return plan->store != NULL;
+}
 
 /* Starts to plan a range request at mvcc_rev. `req` must have passed mvcc_range_validate.
  *
@@ -410,6 +423,8 @@ MUST_USE int mvcc_plan_fragment(struct mvcc_plan *plan, size_t bytes_max,
 /* Fills the gaps from `view`, which must be at least as new as the backend's newest view when the
  * fragment was created. Returns ERR_CORRUPT or a read error. Thread: worker pool. */
 MUST_USE int mvcc_fragment_read(struct mvcc_fragment *fragment, struct backend_view *view);
+/* Returns the bytes that it holds, including the gaps. */
+size_t mvcc_fragment_size(const struct mvcc_fragment *fragment);
 /* Returns the bytes to send. All gaps must be filled. */
 struct slice mvcc_fragment_bytes(const struct mvcc_fragment *fragment);
 /* Frees the fragment, which may be NULL. */

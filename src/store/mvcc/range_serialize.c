@@ -39,9 +39,23 @@ uint32_t plan_kv_append(struct mvcc_plan *plan, struct wire_kv kv)
     return (uint32_t)len;
 }
 
+static bool is_literal(const struct mvcc_item *item)
+{
+    return item->main == 0;
+}
+
+/* Returns true if the item's bytes are in kv_bytes. */
+static bool is_buffered(const struct mvcc_plan *p, const struct mvcc_item *item)
+{
+    return p->keys_only || is_literal(item);
+}
+
 static size_t item_header(const struct mvcc_plan *p, const struct mvcc_item *item,
                           uint8_t out[ITEM_HEADER_MAX])
 {
+    if (is_literal(item)) {
+        return 0;
+    }
     out[0] = p->is_prev_kvs ? TAG_PREV_KVS : TAG_KVS;
     return 1 + varint_put(out + 1, item->len);
 }
@@ -89,8 +103,8 @@ static int item_bytes(const struct mvcc_plan *p, const struct mvcc_item *item,
                       struct backend_record *cached, struct backend_record *out_ref)
 {
     int err = 0;
-    ensure(!p->keys_only || p->kv_at + item->len <= p->kv_bytes.len);
-    if (p->keys_only) {
+    if (is_buffered(p, item)) {
+        ensure(p->kv_at + item->len <= p->kv_bytes.len);
         *out_ref = (struct backend_record){.value = {p->kv_bytes.data + p->kv_at, item->len}};
     } else if (cached != NULL && cached->value.data != NULL) {
         *out_ref = *cached;
@@ -108,8 +122,10 @@ static int item_bytes(const struct mvcc_plan *p, const struct mvcc_item *item,
 static void item_done(struct mvcc_plan *p)
 {
     ensure(p->item_at < p->items_len);
-    if (p->keys_only) {
-        p->kv_at += p->items[p->item_at].len;
+    const struct mvcc_item *item = &p->items[p->item_at];
+    if (is_buffered(p, item)) {
+        p->kv_at += item->len;
+        p->is_prev_kvs = is_literal(item) && item->sub != 0;
     }
     p->item_at++;
     p->emitted++;
@@ -153,6 +169,14 @@ static bool has_item(struct mvcc_plan *p)
     return true;
 }
 
+struct mvcc_item plan_take_item(struct mvcc_plan *plan)
+{
+    ensure(has_item(plan));
+    struct mvcc_item item = plan->items[plan->item_at];
+    item_done(plan);
+    return item;
+}
+
 /* Looks up the records of the next items that fit into `capacity` bytes, as one batch. */
 static size_t lookup_batch(const struct mvcc_plan *p, size_t capacity, struct backend_record *out)
 {
@@ -161,7 +185,8 @@ static size_t lookup_batch(const struct mvcc_plan *p, size_t capacity, struct ba
     if (p->items_len - p->item_at < 2 || p->keys_only) {
         return 0;
     }
-    for (size_t i = p->item_at; i < p->items_len && count < BOLT_MULTI_GET_MAX && bytes < capacity;
+    for (size_t i = p->item_at; i < p->items_len && count < BOLT_MULTI_GET_MAX &&
+                                bytes < capacity && !is_literal(&p->items[i]);
          i++) {
         revs[count++] = (struct backend_rev){p->items[i].main, p->items[i].sub, false};
         bytes += p->items[i].len;
@@ -245,7 +270,8 @@ static void gap_add(struct mvcc_fragment *s, const struct mvcc_item *item)
 static bool is_left_to_worker(const struct mvcc_plan *p, const struct mvcc_fragment *s,
                               const struct mvcc_item *item)
 {
-    return s->gaps_len > 0 && item->main < backend_buffer_first_rev(p->store->opts.backend);
+    return s->gaps_len > 0 && !is_literal(item) &&
+           item->main < backend_buffer_first_rev(p->store->opts.backend);
 }
 
 static int fragment_add_item(struct mvcc_plan *p, struct mvcc_fragment *s)
@@ -319,6 +345,11 @@ int mvcc_fragment_read(struct mvcc_fragment *fragment, struct backend_view *view
         }
     }
     return 0;
+}
+
+size_t mvcc_fragment_size(const struct mvcc_fragment *fragment)
+{
+    return fragment->bytes.len;
 }
 
 struct slice mvcc_fragment_bytes(const struct mvcc_fragment *fragment)

@@ -12,14 +12,16 @@
  * - I2: fetched records are kept for one step only.
  */
 #include "base/array.h"
+#include "base/bytes.h"
 #include "base/err.h"
 #include "base/thread_role.h"
 #include "mvcc/internal.h"
 
 enum {
     FETCH_RECORDS_MAX = 256,
-    FETCH_BYTES_MAX = 512 << 10,         /* the first record may be larger */
-    MEMORY_GUARANTEED_BYTES = 128 << 10, /* per read, regardless of the other reads */
+    FETCH_BYTES_MAX = 512 << 10,                              /* the first record may be larger */
+    MEMORY_GUARANTEED_BYTES = 2 * MVCC_RESPONSE_INLINE_BYTES, /* regardless of other requests */
+    MEMORY_SMALL_BYTES = 128 << 10,
 };
 
 struct fetch_record {
@@ -48,21 +50,41 @@ int step_end(struct mvcc_store *s, int err)
 
 /* ---- memory ---- */
 
+/* Returns true if the account may reach `total` for a request that needs `bytes`. A reserve above the
+ * limit keeps large requests from blocking small ones, and reads from displacing the response of a
+ * write, which cannot wait. */
+static bool memory_fits(const struct mvcc_store *s, uint64_t total, uint64_t bytes, bool is_write)
+{
+    uint64_t max = s->opts.request_memory_max;
+    uint64_t reserve = (is_write ? max / 4 : 0) + (bytes <= MEMORY_SMALL_BYTES ? max / 8 : 0);
+    return bytes <= MEMORY_GUARANTEED_BYTES || total <= max || total - max <= reserve;
+}
+
 int memory_charge(struct mvcc_store *s, uint64_t *charged, uint64_t bytes)
 {
     uint64_t total = s->charged_bytes - *charged + bytes;
     if (bytes > s->opts.request_memory_max) {
         return ERR_RPC_RESPONSE_NEEDS_MEMORY;
     }
-    /* A read can be repeated. A write cannot, so it does not lose its response to readers. */
-    bool is_write = s->step.fetch == &s->steps.fetch;
-    if (total > s->opts.request_memory_max && bytes > *charged && bytes > MEMORY_GUARANTEED_BYTES &&
-        !is_write) {
+    if (bytes > *charged && !memory_fits(s, total, bytes, s->step.fetch == &s->steps.fetch)) {
+        s->refused_bytes = bytes;
         return ERR_RPC_TOO_MANY_REQUESTS;
     }
     s->charged_bytes = total;
     *charged = bytes;
     return 0;
+}
+
+/* A sort learns its size gradually. Doubling keeps the number of its attempts small. */
+uint64_t mvcc_memory_wanted(const struct mvcc_store *s)
+{
+    return u64_max(s->refused_bytes, u64_min(2 * s->refused_bytes, s->opts.request_memory_max / 2));
+}
+
+uint64_t mvcc_memory_available(const struct mvcc_store *s)
+{
+    uint64_t max = s->opts.request_memory_max;
+    return s->charged_bytes < max ? max - s->charged_bytes : 0;
 }
 
 /* ---- fetches ---- */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Executes a Txn in steps and encodes its response. A DeleteRange runs as a single operation.
+ * Executes a Txn in steps and encodes its response. A DeleteRange, or a Put with prev_kv, runs as a
+ * single operation.
  *
  * 1. Evaluate the compares of the Txn and of each nested Txn in a chosen branch, against the state
  *    before the Txn. The chosen branches, in traversal order, are the *path*.
@@ -19,7 +20,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/limits.h"
-#include "mvcc/internal.h"
+#include "mvcc/txn_response.h"
 #include "schema/compat_version.h"
 
 enum {
@@ -32,6 +33,8 @@ enum {
     /* copied into the response between two checks of the work budget */
     COPY_ITEMS = 64,
     COPY_BYTES = 256 << 10,
+    /* A write drops its response after this much work. Its estimate saw an older state. */
+    RESPONSE_WORK_MAX = 2 * LIMIT_TXN_KEYS,
 };
 
 /* The chosen branch of the Txn or of a nested Txn. */
@@ -39,8 +42,8 @@ struct branch {
     const struct wire_op *ops;
     size_t op_count;
     size_t op_at;
-    size_t parent;  /* index in the path */
-    size_t body_at; /* offset of its TxnResponse */
+    size_t parent;                  /* index in the path */
+    struct txn_response_mark start; /* of a nested Txn */
     bool has_succeeded;
 };
 
@@ -61,12 +64,13 @@ struct mvcc_txn {
     /* The current operation. */
     bool has_op_begun;     /* the start of its response is written, and its deletes are counted */
     struct mvcc_plan plan; /* its kvs or prev_kvs; `store` is NULL unless the plan is open */
+    bool is_referenced;    /* its records are not copied into the response */
     size_t op_end;         /* length of the body when its response is complete */
     uint64_t deletes_left;
 
-    struct buf *body; /* NULL if no client is waiting, or after response_err */
-    int response_err;
-    uint64_t charged_bytes;
+    struct txn_response response;
+    uint64_t work; /* writes: of the earlier steps */
+    uint64_t step_start_work;
 };
 
 /* ---- phase 1: the path ---- */
@@ -162,8 +166,16 @@ static void plan_close(struct mvcc_txn *t)
 static void response_drop(struct mvcc_txn *t, int err)
 {
     plan_close(t);
-    t->body = NULL;
-    t->response_err = err;
+    txn_response_release(&t->response);
+    t->response.body = NULL;
+    t->response.err = err;
+}
+
+/* The same for a client that still waits. */
+static void response_fail(struct mvcc_txn *t, int err)
+{
+    buf_deinit(t->response.body);
+    response_drop(t, err);
 }
 
 static size_t header_field_size(int64_t rev)
@@ -179,47 +191,34 @@ static void header_append(struct buf *out, int64_t rev)
     buf_append_varint(out, (uint64_t)rev);
 }
 
-/* Starts an operation's response, through its header, and reserves `bytes` more. Returns false if
- * no response is being built. */
-static bool response_begin(struct mvcc_txn *t, enum wire_op_kind kind, int64_t rev, uint64_t bytes)
+/* Starts an operation's response, through its header. `bytes` more will follow, which include the
+ * stored `records`. Returns false if no response is being built. */
+static bool response_begin(struct mvcc_txn *t, enum wire_op_kind kind, int64_t rev, uint64_t bytes,
+                           struct keysum records)
 {
-    if (t->body == NULL) {
+    struct txn_response *r = &t->response;
+    if (r->body == NULL) {
         return false;
     }
-    uint64_t inner = header_field_size(rev) + bytes, total = t->body->len + OP_PREFIX_MAX + inner;
-    int err = total > LIMIT_RESPONSE_BYTES
-                  ? ERR_RPC_RESPONSE_TOO_LARGE
-                  : memory_charge(t->store, &t->charged_bytes, RESPONSE_COPIES * total);
-    if (err != 0 || buf_try_reserve(t->body, OP_PREFIX_MAX + inner) != 0) {
-        response_drop(t, err != 0 ? err : ERR_RPC_RESPONSE_NEEDS_MEMORY);
+    t->is_referenced = records.count > 0 && txn_response_should_reference(r, records.bytes);
+    struct keysum referenced = t->is_referenced ? records : (struct keysum){0};
+    uint64_t inner = header_field_size(rev) + bytes;
+    int err = txn_response_reserve(r, OP_PREFIX_MAX + inner - referenced.bytes, referenced);
+    if (err != 0) {
+        response_fail(t, err);
         return false;
     }
     if (t->path_len > 0) {
-        wire_append_message_head(t->body, FIELD_RESPONSES, 1 + varint_len(inner) + inner);
-        wire_append_message_head(t->body, (uint32_t)kind, inner);
-        header_append(t->body, rev);
+        wire_append_message_head(r->body, FIELD_RESPONSES, 1 + varint_len(inner) + inner);
+        wire_append_message_head(r->body, (uint32_t)kind, inner);
+        header_append(r->body, rev);
     }
-    t->op_end = t->body->len + bytes;
+    t->op_end = r->body->len + bytes - referenced.bytes;
     return true;
 }
 
 _Static_assert(WIRE_OP_RANGE == 1 && WIRE_OP_PUT == 2 && WIRE_OP_DELETE == 3 && WIRE_OP_TXN == 4,
                "kinds are field numbers of ResponseOp");
-
-/* Wraps the bytes from offset `at` as a nested TxnResponse by inserting tags and lengths. */
-static void nested_wrap(struct buf *body, size_t at)
-{
-    ensure(at <= body->len);
-    size_t inner = body->len - at;
-    size_t arm = 1 + varint_len(inner) + inner;
-    size_t head = 1 + varint_len(arm) + 1 + varint_len(inner);
-    (void)buf_extend(body, head);
-    memmove(body->data + at + head, body->data + at, inner);
-    struct buf before = {body->data, at, body->cap};
-    wire_append_message_head(&before, FIELD_RESPONSES, arm);
-    wire_append_message_head(&before, WIRE_OP_TXN, inner);
-    ensure(before.len == at + head);
-}
 
 /* ---- phase 3: the operations ---- */
 
@@ -245,64 +244,107 @@ static void plan_hint(struct mvcc_plan *p)
     }
 }
 
-/* Copies the results of the plan, if one is open, into the response and closes it. */
-static int plan_copy(struct mvcc_txn *t)
+static int plan_copy_some(struct mvcc_txn *t)
+{
+    struct mvcc_plan *p = &t->plan;
+    struct buf *body = t->response.body;
+    uint64_t emitted = p->emitted;
+    struct mvcc_sink sink = {.data = body->data + body->len,
+                             .cap = u64_min(t->op_end - body->len, COPY_BYTES)};
+    p->stop_at = emitted + COPY_ITEMS;
+    int err = mvcc_plan_next(p, &sink);
+    body->len += sink.len;
+    uint64_t item_work = p->keys_only ? WORK_VISIT : WORK_RECORD;
+    t->store->counts.work += (p->emitted - emitted) * item_work + sink.len / WORK_READ_BYTES;
+    if (err == ERR_COLD) {
+        plan_hint(p);
+    }
+    return err == ERR_AGAIN ? 0 : err;
+}
+
+static int plan_reference_one(struct mvcc_txn *t)
+{
+    struct mvcc_plan *p = &t->plan;
+    struct txn_response *r = &t->response;
+    r->oldest_rev = p->rev < r->oldest_rev ? p->rev : r->oldest_rev;
+    txn_response_reference(r, plan_take_item(p), p->is_prev_kvs);
+    t->store->counts.work += WORK_VISIT;
+    return 0;
+}
+
+/* Adds the results of the plan, if one is open, to the response and closes it. */
+static int plan_emit(struct mvcc_txn *t)
 {
     struct mvcc_plan *p = &t->plan;
     if (p->store == NULL) {
         return 0;
     }
-    ensure(t->body != NULL); /* response_drop closes the plan */
+    ensure(t->response.body != NULL); /* response_drop closes the plan */
     while (p->emitted < p->item_count) {
         if (step_is_spent(t->store)) {
             return ERR_AGAIN;
         }
-        uint64_t emitted = p->emitted;
-        struct mvcc_sink sink = {.data = t->body->data + t->body->len,
-                                 .cap = u64_min(t->op_end - t->body->len, COPY_BYTES)};
-        p->stop_at = emitted + COPY_ITEMS;
-        int err = mvcc_plan_next(p, &sink);
-        t->body->len += sink.len;
-        t->store->counts.work += (p->emitted - emitted) * WORK_RECORD + sink.len / WORK_READ_BYTES;
-        if (err == ERR_COLD) {
-            plan_hint(p);
-        }
-        if (err != 0 && err != ERR_AGAIN) {
+        int err = t->is_referenced ? plan_reference_one(t) : plan_copy_some(t);
+        if (err != 0) {
             return err;
         }
     }
     uint8_t trailer[MVCC_TRAILER_MAX];
-    buf_append(t->body, trailer, p->is_prev_kvs ? 0 : mvcc_plan_trailer(p, trailer));
-    ensure(t->body->len == t->op_end);
+    buf_append(t->response.body, trailer, p->is_prev_kvs ? 0 : mvcc_plan_trailer(p, trailer));
+    ensure(t->response.body->len == t->op_end);
     plan_close(t);
+    return 0;
+}
+
+static int range_begin(struct mvcc_txn *t, const struct wire_range_req *req)
+{
+    const struct mvcc_plan *p = &t->plan;
+    int err = p->store == NULL ? plan_open(t, req) : 0;
+    if (err == 0) {
+        err = plan_build(&t->plan);
+    }
+    if (err_is_rpc(err)) {
+        response_fail(t, err);
+        return 0;
+    }
+    if (err != 0) {
+        return err;
+    }
+    const struct keysum records = {.count = p->keys_only ? 0 : p->item_count,
+                                   .bytes = p->kvs_bytes};
+    t->has_op_begun = response_begin(t, WIRE_OP_RANGE, op_rev(t), p->body_bytes, records);
     return 0;
 }
 
 static int range_run(struct mvcc_txn *t, const struct wire_range_req *req)
 {
-    if (t->body != NULL && !t->has_op_begun) {
-        int err = t->plan.store == NULL ? plan_open(t, req) : 0;
-        err = err != 0 ? err : plan_build(&t->plan);
-        if (err_is_rpc(err)) {
-            response_drop(t, err);
-        } else if (err != 0) {
-            return err;
-        }
-        t->has_op_begun = response_begin(t, WIRE_OP_RANGE, op_rev(t), t->plan.body_bytes);
+    int err = t->response.body != NULL && !t->has_op_begun ? range_begin(t, req) : 0;
+    if (err != 0) {
+        return err;
     }
-    int err = plan_copy(t);
+    err = plan_emit(t);
     t->store->counts.ranges += err == 0;
     return err;
 }
 
+static void put_begin(struct mvcc_txn *t, const struct wire_put_req *req)
+{
+    struct keystate state;
+    bool has_prev =
+        req->prev_kv && keyindex_get(&t->store->index, req->key, KEYINDEX_NEWEST, &state);
+    struct keysum prev = has_prev ? keysum_of(req->key.len, state.len) : (struct keysum){0};
+    t->has_op_begun = response_begin(t, WIRE_OP_PUT, t->store->txn_main, prev.bytes, prev);
+    if (has_prev && t->has_op_begun && t->is_referenced) {
+        txn_response_reference(&t->response, item_of(&state), false);
+    }
+}
+
 static int put_run(struct mvcc_txn *t, const struct wire_put_req *req)
 {
-    struct mvcc_store *s = t->store;
-    if (t->body != NULL && !t->has_op_begun) {
-        t->has_op_begun =
-            response_begin(t, WIRE_OP_PUT, s->txn_main, mvcc_put_response_bytes(s, req));
+    if (t->response.body != NULL && !t->has_op_begun) {
+        put_begin(t, req);
     }
-    return write_put(s, req, t->body);
+    return write_put(t->store, req, t->is_referenced ? NULL : t->response.body);
 }
 
 static void delete_begin(struct mvcc_txn *t, const struct wire_delete_req *req,
@@ -313,10 +355,11 @@ static void delete_begin(struct mvcc_txn *t, const struct wire_delete_req *req,
     uint64_t bytes = sum.count > 0 ? 1 + varint_len(sum.count) : 0;
     t->has_op_begun = true;
     t->deletes_left = sum.count;
-    if (!response_begin(t, WIRE_OP_DELETE, rev, bytes + (req->prev_kv ? sum.bytes : 0))) {
+    struct keysum prev = req->prev_kv ? sum : (struct keysum){0};
+    if (!response_begin(t, WIRE_OP_DELETE, rev, bytes + prev.bytes, prev)) {
         return;
     }
-    wire_append_u64(t->body, FIELD_DELETED, sum.count);
+    wire_append_u64(t->response.body, FIELD_DELETED, sum.count);
     if (req->prev_kv) {
         /* The size is checked, and all keys at the newest revision need no scan. */
         const struct wire_range_req all = {.key = req->key, .range_end = req->range_end};
@@ -331,7 +374,7 @@ static int delete_run(struct mvcc_txn *t, const struct wire_delete_req *req)
     if (!t->has_op_begun) {
         delete_begin(t, req, &range);
     }
-    int err = plan_copy(t);
+    int err = plan_emit(t);
     err = err != 0 ? err : write_delete(t->store, req->key, &t->deletes_left);
     t->store->counts.deletes += err == 0;
     t->store->counts.ranges += err == 0 && req->prev_kv;
@@ -343,22 +386,29 @@ static void branch_enter(struct mvcc_txn *t, size_t at)
     ensure(at < t->path_len);
     t->path_at = at;
     t->path_next = at + 1;
-    if (t->body == NULL) {
+    if (t->response.body == NULL) {
         return;
     }
-    t->path[at].body_at = t->body->len;
-    if (at > 0) { /* a nested Txn has an empty header */
-        buf_append_byte(t->body, TAG_HEADER);
-        buf_append_byte(t->body, 0);
+    if (at == 0) {
+        wire_append_u64(t->response.body, FIELD_SUCCEEDED, t->path[0].has_succeeded);
+        t->response.head_len = t->response.literal_at = t->response.body->len;
+        return;
     }
-    wire_append_u64(t->body, FIELD_SUCCEEDED, t->path[at].has_succeeded);
+    int err = txn_response_reserve(&t->response, OP_PREFIX_MAX, (struct keysum){0});
+    if (err != 0) {
+        response_fail(t, err);
+        return;
+    }
+    t->path[at].start = txn_response_nested_begin(&t->response);
+    buf_append_byte(t->response.body, TAG_HEADER); /* a nested Txn has an empty header */
+    buf_append_byte(t->response.body, 0);
+    wire_append_u64(t->response.body, FIELD_SUCCEEDED, t->path[at].has_succeeded);
 }
 
 static void branch_leave(struct mvcc_txn *t, const struct branch *b)
 {
-    if (t->body != NULL) {
-        nested_wrap(t->body, b->body_at);
-        t->store->counts.work += (t->body->len - b->body_at) / WORK_COPY_BYTES;
+    if (t->response.body != NULL) {
+        txn_response_nested_end(&t->response, &b->start);
     }
     t->path_at = b->parent;
 }
@@ -372,8 +422,8 @@ static int op_run(struct mvcc_txn *t, const struct wire_op *op)
     case WIRE_OP_TXN: branch_enter(t, t->path_next); return 0;
     case WIRE_OP_NONE: break;
     }
-    if (t->body != NULL) {
-        wire_append_message(t->body, FIELD_RESPONSES, SLICE_NULL);
+    if (t->response.body != NULL) {
+        wire_append_message(t->response.body, FIELD_RESPONSES, SLICE_NULL);
     }
     return 0;
 }
@@ -383,11 +433,11 @@ static void ops_hint(struct mvcc_txn *t, const struct branch *b)
 {
     for (size_t i = b->op_at + 1; i < b->op_count && i <= b->op_at + FETCH_HINT_OPS; i++) {
         const struct wire_op *op = &b->ops[i];
-        if (op->kind == WIRE_OP_PUT && write_put_needs_record(&op->put, t->body)) {
+        if (op->kind == WIRE_OP_PUT && write_put_needs_record(&op->put, t->response.body)) {
             fetch_add_key(t->store, op->put.key, op_rev(t));
-        } else if (t->body != NULL && op->kind == WIRE_OP_RANGE) {
+        } else if (t->response.body != NULL && op->kind == WIRE_OP_RANGE) {
             fetch_add_key(t->store, op->range.key, op_rev(t));
-        } else if (t->body != NULL && op->kind == WIRE_OP_DELETE && op->del.prev_kv) {
+        } else if (t->response.body != NULL && op->kind == WIRE_OP_DELETE && op->del.prev_kv) {
             fetch_add_key(t->store, op->del.key, op_rev(t));
         }
     }
@@ -425,6 +475,7 @@ struct mvcc_txn *txn_create(struct mvcc_store *s, bool is_write)
 {
     struct mvcc_txn *t = mem_zalloc(sizeof(*t));
     t->store = s;
+    t->response.store = s;
     t->is_write = is_write;
     list_node_init(&t->hold.node);
     return t;
@@ -436,14 +487,15 @@ void mvcc_txn_destroy(struct mvcc_txn *t)
         return;
     }
     plan_close(t);
-    memory_release(t->store, &t->charged_bytes);
+    txn_response_release(&t->response);
     mvcc_hold_remove(&t->hold);
     buf_deinit(&t->compare.key);
     mem_free(t->path);
     mem_free(t);
 }
 
-static void txn_begin(struct mvcc_txn *t, const struct wire_txn_req *req, struct buf *body)
+static void txn_begin(struct mvcc_txn *t, const struct wire_txn_req *req, struct buf *body,
+                      struct mvcc_plan *stream)
 {
     ensure(t->plan.store == NULL);
     t->before = (struct read_snapshot){t->store->current_rev, t->store->compact_rev};
@@ -451,8 +503,9 @@ static void txn_begin(struct mvcc_txn *t, const struct wire_txn_req *req, struct
     t->path_at = 0;
     t->undecided = req;
     t->has_op_begun = false;
-    t->body = body;
-    t->response_err = 0;
+    t->work = 0;
+    t->response = (struct txn_response){
+        .store = t->store, .body = body, .stream = stream, .oldest_rev = t->before.rev};
 }
 
 static int txn_run(struct mvcc_txn *t)
@@ -475,25 +528,52 @@ static int txn_run(struct mvcc_txn *t)
 
 /* ---- writes ---- */
 
+void mvcc_write_stream_to(struct mvcc_store *s, struct mvcc_plan *plan)
+{
+    s->steps.stream = plan;
+}
+
 static struct mvcc_txn *apply_step_begin(struct mvcc_store *s, const struct wire_txn_req *req,
                                          struct buf *body)
 {
     struct mvcc_txn *t = s->steps.txn;
+    t->step_start_work = s->counts.work;
     if (write_step_begin(s)) {
-        txn_begin(t, req, body);
-    } else if (body != t->body) {
+        txn_begin(t, req, body, body != NULL ? s->steps.stream : NULL);
+    } else if (body == NULL) {
         response_drop(t, ERR_RPC_CONTEXT_CANCELED);
+    } else if (t->work > RESPONSE_WORK_MAX && t->plan.store != NULL) {
+        response_fail(t, ERR_RPC_TXN_TOO_LONG);
     }
     return t;
 }
 
 static int apply_step_end(struct mvcc_txn *t, const struct buf *body, int err)
 {
-    if (write_step_end(t->store, err) != 0) {
+    t->work += t->store->counts.work - t->step_start_work;
+    if (write_step_end(t->store, err) != 0 || body == NULL) {
         return err;
     }
-    memory_release(t->store, &t->charged_bytes);
-    return body != t->body ? ERR_RPC_RESPONSE_DROPPED : 0;
+    if (t->response.body == NULL) {
+        bool has_changes = t->store->current_rev > t->before.rev;
+        return has_changes ? ERR_RPC_RESPONSE_DROPPED : t->response.err;
+    }
+    txn_response_finish(&t->response);
+    txn_response_release(&t->response);
+    return 0;
+}
+
+int txn_apply_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body)
+{
+    struct mvcc_txn *t = apply_step_begin(s, NULL, body);
+    if (s->txn_main == 0) {
+        write_begin(s);
+    }
+    int err = write_put_check(s, req);
+    if (err == 0) {
+        err = put_run(t, req);
+    }
+    return apply_step_end(t, body, err);
 }
 
 int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req, struct buf *body)
@@ -531,10 +611,10 @@ static int64_t oldest_read(const struct mvcc_store *s, const struct wire_op *ops
 }
 
 struct mvcc_txn *mvcc_txn_read_create(struct mvcc_store *s, const struct wire_txn_req *req,
-                                      struct buf *body)
+                                      struct buf *body, struct mvcc_plan *stream)
 {
     struct mvcc_txn *t = txn_create(s, false);
-    txn_begin(t, req, body);
+    txn_begin(t, req, body, stream);
     /* The branch may be chosen several steps later, so both must stay readable. */
     int64_t oldest = oldest_read(s, req->success, req->success_count, s->current_rev);
     mvcc_hold_add(s, &t->hold, oldest_read(s, req->failure, req->failure_count, oldest));
@@ -545,5 +625,11 @@ int mvcc_txn_read_step(struct mvcc_txn *t, struct mvcc_fetch *fetch, uint64_t wo
 {
     step_begin(t->store, fetch, work);
     int err = step_end(t->store, txn_run(t));
-    return t->response_err != 0 ? t->response_err : err;
+    if (t->response.err != 0) {
+        return t->response.err;
+    }
+    if (err == 0) {
+        txn_response_finish(&t->response);
+    }
+    return err;
 }

@@ -32,8 +32,8 @@ bool mvcc_txn_is_read_only(const struct wire_txn_req *req);
 /* Returns true if all operations are serializable ranges, or there are none. Such a Txn needs no
  * ReadIndex. */
 bool mvcc_txn_is_serializable(const struct wire_txn_req *req);
-/* Returns true if any branch, at any depth, has a delete with a range_end. */
-bool mvcc_txn_deletes_range(const struct wire_txn_req *req);
+/* Returns true if any branch, at any depth, has a delete or a compare with a range_end. */
+bool mvcc_txn_has_replicated_scan(const struct wire_txn_req *req);
 
 /* Runs one step of a Txn, which may be read-only, like mvcc_apply_delete. If `body` is NULL, ranges
  * are not executed. Further errors, all without effect: those of mvcc_apply_put, ERR_RPC_FUTURE_REV
@@ -43,17 +43,15 @@ MUST_USE int mvcc_apply_txn(struct mvcc_store *s, const struct wire_txn_req *req
 bool mvcc_txn_has_succeeded(const struct mvcc_store *s);
 
 /* Starts a Txn for which mvcc_txn_is_read_only holds, at mvcc_rev. `body` receives the TxnResponse
- * without its header. The caller keeps `req` and `body` alive until mvcc_txn_destroy. */
+ * without its header. The caller keeps `req` and `body` alive until mvcc_txn_destroy.
+ * `stream` is as in mvcc_write_stream_to. */
 struct mvcc_txn *mvcc_txn_read_create(struct mvcc_store *s, const struct wire_txn_req *req,
-                                      struct buf *body);
+                                      struct buf *body, struct mvcc_plan *stream);
 /* Runs one step. Arguments and results are as for mvcc_plan_build, with the errors of
  * mvcc_plan_begin. The body is valid only after a step has returned 0. */
 MUST_USE int mvcc_txn_read_step(struct mvcc_txn *t, struct mvcc_fetch *fetch, uint64_t work);
 /* Releases the revision and frees `t`, which may be NULL. */
 void mvcc_txn_destroy(struct mvcc_txn *t);
-
-/* Like mvcc_put_response_bytes, for a Txn. */
-uint64_t mvcc_txn_response_bytes(struct mvcc_store *s, const struct wire_txn_req *req);
 
 /* Like mvcc_put_check_lease_size, for the puts of both branches. */
 MUST_USE int mvcc_txn_check_lease_sizes(const struct mvcc_store *s, const struct wire_txn_req *req);
@@ -63,9 +61,8 @@ MUST_USE int mvcc_txn_check_lease_sizes(const struct mvcc_store *s, const struct
 bool mvcc_txn_grows(struct mvcc_store *s, const struct wire_txn_req *req, int64_t slack_bytes);
 
 struct mvcc_txn_cost {
-    uint64_t work;           /* in the unit of MVCC_STEP_WORK */
-    uint64_t response_bytes; /* an estimate, not a bound */
-    uint64_t write_bytes;    /* memory for changes whose size the request does not limit */
+    uint64_t work;        /* in the unit of MVCC_STEP_WORK */
+    uint64_t write_bytes; /* memory for changes whose size the request does not limit */
 };
 
 /* Estimates the cost of applying `req` now, from the index alone. Always counts the more expensive
@@ -74,7 +71,8 @@ struct mvcc_txn_cost {
  * has_unreadable  the client may delete keys that it may not read. A range delete without prev_kv
  *                 counts as the whole index, so the result does not reveal its contents.
  *
- * `work` is UINT64_MAX if even the estimate is too expensive. */
+ * `work` is UINT64_MAX if even the estimate is too expensive, or if so many compares overlap that
+ * writes which are not applied yet could make the Txn far more expensive than themselves. */
 struct mvcc_txn_cost mvcc_txn_cost(const struct mvcc_store *s, const struct wire_txn_req *req,
                                    bool has_unreadable);
 

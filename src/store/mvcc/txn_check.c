@@ -341,19 +341,24 @@ bool mvcc_txn_is_serializable(const struct wire_txn_req *req)
            ops_are_ranges(req->failure, req->failure_count, true);
 }
 
-static bool ops_delete_range(const struct wire_op *ops, size_t count)
+static bool ops_have_replicated_scan(const struct wire_op *ops, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         if ((ops[i].kind == WIRE_OP_DELETE && ops[i].del.range_end.len > 0) ||
-            (ops[i].kind == WIRE_OP_TXN && mvcc_txn_deletes_range(ops[i].txn))) {
+            (ops[i].kind == WIRE_OP_TXN && mvcc_txn_has_replicated_scan(ops[i].txn))) {
             return true;
         }
     }
     return false;
 }
 
-bool mvcc_txn_deletes_range(const struct wire_txn_req *req)
+bool mvcc_txn_has_replicated_scan(const struct wire_txn_req *req)
 {
-    return ops_delete_range(req->success, req->success_count) ||
-           ops_delete_range(req->failure, req->failure_count);
+    for (size_t i = 0; i < req->compare_count; i++) {
+        if (req->compares[i].range_end.len > 0) {
+            return true;
+        }
+    }
+    return ops_have_replicated_scan(req->success, req->success_count) ||
+           ops_have_replicated_scan(req->failure, req->failure_count);
 }

@@ -217,7 +217,7 @@ static int key_check(const struct mvcc_store *s, const struct wire_put_req *req)
     return is_missing ? ERR_RPC_KEY_NOT_FOUND : 0;
 }
 
-static int put_check(const struct mvcc_store *s, const struct wire_put_req *req)
+int write_put_check(const struct mvcc_store *s, const struct wire_put_req *req)
 {
     int err = lease_check(s, req);
     return err != 0 ? err : key_check(s, req);
@@ -226,7 +226,7 @@ static int put_check(const struct mvcc_store *s, const struct wire_put_req *req)
 int write_txn_put_check(const struct mvcc_store *s, const struct wire_put_req *req)
 {
     int err = s->opts.compat->rules->txn_key_before_lease ? key_check(s, req) : 0;
-    return err != 0 ? err : put_check(s, req);
+    return err != 0 ? err : write_put_check(s, req);
 }
 
 int write_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body)
@@ -263,10 +263,13 @@ int write_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *
 
 int mvcc_apply_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body)
 {
+    if (req->prev_kv) {
+        return txn_apply_put(s, req, body);
+    }
     if (write_step_begin(s)) {
         write_begin(s);
     }
-    int err = put_check(s, req);
+    int err = write_put_check(s, req);
     return write_step_end(s, err != 0 ? err : write_put(s, req, body));
 }
 

@@ -194,7 +194,7 @@ static void check_incremental_txn(struct world *w, const struct wire_txn_req *re
 {
     struct buf body = BUF_INIT;
     struct mvcc_fetch fetch = {0};
-    struct mvcc_txn *t = mvcc_txn_read_create(w->store, req, &body);
+    struct mvcc_txn *t = mvcc_txn_read_create(w->store, req, &body, NULL);
     int err;
     do {
         err = mvcc_txn_read_step(t, &fetch, 1 + prng_below(&w->prng, 4));

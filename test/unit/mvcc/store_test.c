@@ -214,7 +214,7 @@ static void compaction_waits_for_the_historical_reads_of_a_txn(void **state)
     const struct wire_txn_req req = {
         .compares = &all_exist, .compare_count = 1, .success = &old, .success_count = 1};
     struct mvcc_fetch fetch = {0};
-    struct mvcc_txn *t = mvcc_txn_read_create(w.store, &req, &body);
+    struct mvcc_txn *t = mvcc_txn_read_create(w.store, &req, &body, NULL);
     assert_int_equal(mvcc_txn_read_step(t, &fetch, 1), ERR_AGAIN);
     assert_int_equal(mvcc_compact(w.store, 9), 0);
     world_compact_hash(&w);

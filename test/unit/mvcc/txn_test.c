@@ -302,44 +302,34 @@ static void test_cost_covers_all_scans(void **state)
     world_deinit(&w);
 }
 
-/* The proposer can predict the response size, as far as the index allows. */
-static void test_response_size_estimate(void **state)
+/* The store is empty, but entries that are not applied yet could fill any range. */
+static void test_cost_limits_the_overlap_of_compares(void **state)
 {
     (void)state;
+    enum { COUNT = 1000 };
+    static char keys[COUNT + 1][8];
+    static struct wire_compare compares[COUNT];
+    struct wire_txn_req t = {.compares = compares, .compare_count = COUNT};
     struct world w;
     world_init(&w, 1);
-    put(&w, "a/1", "one", 0);
-    put(&w, "a/2", "two and more", 0);
-    struct wire_delete_req del = {
-        .key = SLICE_LIT("a/"), .range_end = SLICE_LIT("a0"), .prev_kv = true};
-    uint64_t all = mvcc_delete_response_bytes(w.store, &del);
-    struct wire_op ops[] = {
-        {.kind = WIRE_OP_RANGE, .range = {.key = del.key, .range_end = del.range_end}},
-        {.kind = WIRE_OP_PUT, .put = {.key = SLICE_LIT("a/1"), .prev_kv = true}},
-        {.kind = WIRE_OP_DELETE, .del = del},
-        {.kind = WIRE_OP_RANGE, .range = {.key = del.key, .range_end = del.range_end}},
-    };
-    struct wire_compare exists = {
-        .key = SLICE_LIT("a/1"), .target = WIRE_COMPARE_VERSION, .operand_field = 4, .number = 1};
-    struct wire_compare value = {.key = SLICE_LIT("a/1"), .target = WIRE_COMPARE_VALUE};
-    struct wire_txn_req t = {.success = ops, .success_count = ARRAY_LEN(ops)};
-    uint64_t one = mvcc_put_response_bytes(w.store, &ops[1].put);
-    assert_true(one > 10 && all > one + 10);
-    assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 2 * all + one);
-    t.compares = &exists;
-    t.compare_count = 1;
-    assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 2 * all + one);
-    exists.number = 7;
-    assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 0);
-    t.compares = &value; /* the estimate never reads values */
-    assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 0);
-    ops[0].range.limit = 1;
-    ops[1].put.prev_kv = ops[2].del.prev_kv = false;
-    t.compare_count = 0;
-    assert_int_equal(mvcc_txn_response_bytes(w.store, &t), 0);
-    /* The estimate matches the actual response. */
-    assert_int_equal(world_delete(&w, &del), 0);
-    assert_int_equal(w.body.len, all + 2); /* plus the `deleted` field */
+    for (int i = 0; i <= COUNT; i++) {
+        (void)snprintf(keys[i], sizeof(keys[i]), "%04d", i);
+    }
+    for (int width = 256; width <= 257; width++) {
+        for (int i = 0; i < COUNT; i++) {
+            const char *end = keys[i + width < COUNT ? i + width : COUNT];
+            compares[i] =
+                (struct wire_compare){.key = slice_cstr(keys[i]), .range_end = slice_cstr(end)};
+        }
+        assert_int_equal(work_of(&w, &t, false) == UINT64_MAX, width == 257);
+    }
+    for (int distinct = 3; distinct <= 4; distinct++) {
+        for (int i = 0; i < COUNT; i++) {
+            compares[i] = (struct wire_compare){.key = slice_cstr(keys[i % distinct]),
+                                                .target = WIRE_COMPARE_VALUE};
+        }
+        assert_int_equal(work_of(&w, &t, false) == UINT64_MAX, distinct == 3);
+    }
     world_deinit(&w);
 }
 
@@ -435,6 +425,81 @@ static void test_interrupted_write(void **state)
     }
 }
 
+/* Appends the output of a response's plan to w->body, in small parts. */
+static void response_send(struct world *w, struct mvcc_plan *plan)
+{
+    size_t end = w->body.len + plan->body_bytes;
+    for (int err = ERR_AGAIN; err != 0;) {
+        uint8_t part[333];
+        struct mvcc_sink sink = {.data = part, .cap = sizeof(part)};
+        struct mvcc_fragment *fragment;
+        err = mvcc_plan_next(plan, &sink);
+        buf_append(&w->body, part, sink.len);
+        assert_true(err == 0 || err == ERR_AGAIN || err == ERR_COLD);
+        if (err == ERR_COLD) {
+            struct backend_view *view = backend_view_acquire(w->backend);
+            assert_int_equal(mvcc_plan_fragment(plan, 3000, &fragment), 0);
+            assert_int_equal(mvcc_fragment_read(fragment, view), 0);
+            buf_append_slice(&w->body, mvcc_fragment_bytes(fragment));
+            mvcc_fragment_destroy(fragment);
+            backend_view_release(view);
+        }
+    }
+    assert_int_equal(w->body.len, end);
+    mvcc_plan_end(plan);
+}
+
+/* Makes each put and delete return the previous values, and varies the ranges. */
+static void ops_vary(struct wire_txn_req *t, struct prng *p)
+{
+    for (struct wire_op *op = t->success; op < t->success + t->success_count; op++) {
+        switch (op->kind) {
+        case WIRE_OP_TXN: ops_vary(op->txn, p); break;
+        case WIRE_OP_DELETE: op->del.prev_kv = true; break;
+        case WIRE_OP_PUT:
+            op->put.key = prng_chance(p, 1, 2) ? SLICE_LIT("k00007") : op->put.key;
+            op->put.prev_kv = true;
+            break;
+        case WIRE_OP_NONE: break;
+        case WIRE_OP_RANGE:
+            op->range.keys_only = prng_chance(p, 1, 4) != 0;
+            op->range.limit = (int64_t)prng_below(p, 4);
+            op->range.revision = (int64_t)prng_below(p, 2) * 20;
+            op->range.sort_order = prng_chance(p, 1, 2) ? WIRE_SORT_DESCEND : WIRE_SORT_NONE;
+        }
+    }
+}
+
+static void test_streamed_responses_equal_copied_ones(void **state)
+{
+    static const char *const forms[] = {"rk-l pa dk-l rk-l",
+                                        "t[t[rk-l|] t[|] pa rk-l|] t[pb t[dk-l|]|] rk-l",
+                                        "t[t[t[dk-l|]|] rk-l|] pa t[ra|]"};
+    (void)state;
+    for (uint64_t seed = 0; seed < 150; seed++) {
+        struct world copied, streamed;
+        struct mvcc_plan plan = {0};
+        struct prng p;
+        int64_t rev;
+        prng_init(&p, seed);
+        world_init_filled(&copied, 40);
+        world_init_filled(&streamed, 40);
+        fake_backend_uncached_set(streamed.backend, (unsigned)(seed % 5) * 25, 41, seed);
+        struct wire_txn_req *t = txn_make(&copied.arena, forms[seed % ARRAY_LEN(forms)], "");
+        ops_vary(t, &p);
+        mvcc_write_stream_to(streamed.store, &plan);
+        assert_int_equal(world_txn(&copied, t, &rev), 0);
+        assert_int_equal(world_txn(&streamed, t, &rev), 0);
+        assert_true(mvcc_plan_is_open(&plan) && plan.hold.rev < rev);
+        assert_in_range(streamed.store->charged_bytes, 1, copied.body.len / 4);
+        response_send(&streamed, &plan);
+        assert_true(slice_equal(buf_slice(&streamed.body), buf_slice(&copied.body)));
+        assert_int_equal(streamed.store->charged_bytes, 0);
+        world_deinit(&copied);
+        world_deinit(&streamed);
+    }
+}
+
 static void test_dropped_response_keeps_the_effect(void **state)
 {
     (void)state;
@@ -459,13 +524,13 @@ static void test_reads_share_their_memory(void **state)
     struct mvcc_fetch fetch = {0};
     struct mvcc_plan plan;
     world_init_filled(&w, 1000);
-    w.store->opts.request_memory_max = 500000;
+    w.store->opts.request_memory_max = 300000;
     struct wire_range_req sorted = {SLICE_LIT("k"), SLICE_LIT("l"), .sort_order = WIRE_SORT_ASCEND,
                                     .sort_target = WIRE_SORT_VALUE};
     assert_int_equal(world_plan(&w, &sorted, &plan), ERR_RPC_RESPONSE_NEEDS_MEMORY);
     struct wire_txn_req *t = txn_make(&w.arena, "rk-l", "");
     t->success[0].range.limit = sorted.limit = 200;
-    struct mvcc_txn *other = mvcc_txn_read_create(w.store, t, &body);
+    struct mvcc_txn *other = mvcc_txn_read_create(w.store, t, &body, NULL);
     assert_int_equal(mvcc_txn_read_step(other, &fetch, MVCC_STEP_WORK), ERR_COLD);
     assert_int_equal(world_plan(&w, &sorted, &plan), ERR_RPC_TOO_MANY_REQUESTS);
     mvcc_txn_destroy(other);
@@ -822,7 +887,8 @@ int main(void)
         cmocka_unit_test(test_precheck_order_by_version),
         cmocka_unit_test(test_keys_only_lease),
         cmocka_unit_test(test_ignore_value_of_deleted),
-        cmocka_unit_test(test_response_size_estimate),
+        cmocka_unit_test(test_cost_limits_the_overlap_of_compares),
+        cmocka_unit_test(test_streamed_responses_equal_copied_ones),
         cmocka_unit_test(test_cost_covers_all_scans),
         cmocka_unit_test(test_apply_without_response),
         cmocka_unit_test(test_write_changes_which_value_is_read),

@@ -1,16 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Estimates the response size of a write and the cost of a Txn, from the index alone.
+ * Estimates the work of a Txn and the memory for the changes of a write, from the index alone.
  *
- * Later writes wait on every member while a Txn is applied. Its changes stay in memory until they
- * are committed together, and an oversized response is detected only after they have taken effect.
- * The proposer therefore checks all three in advance.
+ * Every member must apply a committed entry, whatever it costs. Later writes wait meanwhile, and its
+ * changes stay in memory until they are committed together. The proposer therefore checks both in
+ * advance. The response needs no estimate, because it is streamed (txn_response.h).
  *
- * The *_response_bytes functions are lower bounds: they prove that a response cannot be sent. A
- * range with a limit or filter counts as 0, and so does everything after a delete or a nested Txn. mvcc_txn_cost
- * errs on the high side, because it protects the cluster from a client. All results depend on
- * stored data, so the client must be authorized first.
+ * All results depend on stored data, so the client must be authorized first.
  */
+#include <stdlib.h>
+
+#include "base/array.h"
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/limits.h"
@@ -33,14 +33,8 @@ static bool write_fits(const struct mvcc_store *s, uint64_t write_bytes)
     return write_bytes / WRITE_MEMORY_FACTOR <= s->opts.request_memory_max;
 }
 
-int mvcc_check_memory(const struct mvcc_store *s, uint64_t response_bytes, uint64_t write_bytes)
+int mvcc_check_write_memory(const struct mvcc_store *s, uint64_t write_bytes)
 {
-    if (response_bytes > LIMIT_RESPONSE_BYTES) {
-        return ERR_RPC_RESPONSE_TOO_LARGE;
-    }
-    if (response_bytes * RESPONSE_COPIES > s->opts.request_memory_max) {
-        return ERR_RPC_RESPONSE_NEEDS_MEMORY;
-    }
     return write_fits(s, write_bytes) ? 0 : ERR_RPC_WRITE_NEEDS_MEMORY;
 }
 
@@ -103,66 +97,72 @@ static uint64_t old_record_bytes(const struct mvcc_store *s, const struct wire_p
     return write_range_sum(s, &r).bytes;
 }
 
-uint64_t mvcc_put_response_bytes(const struct mvcc_store *s, const struct wire_put_req *req)
+/* ---- overlapping compares ---- */
+
+/* No member sees all entries that will precede a proposal, so the index cannot bound its compares.
+ * Their overlap does: it is the most work that one unseen key can add. */
+enum {
+    WORK_COMPARE = 2 * WORK_VISIT, /* a visit that tests the key */
+    OVERLAP_WORK_MAX = 256 * WORK_COMPARE,
+};
+
+/* At one key, the ends of ranges come first, and the ends of single keys last. */
+enum edge_kind { EDGE_RANGE_END, EDGE_START, EDGE_SINGLE_END };
+
+struct edge {
+    struct slice key;
+    enum edge_kind kind;
+    int32_t work; /* negative at an end */
+};
+
+struct edges {
+    struct edge *items;
+    size_t count;
+    size_t cap;
+};
+
+static void edge_add(struct edges *e, struct slice key, enum edge_kind kind, int32_t work)
 {
-    return req->prev_kv ? old_record_bytes(s, req) : 0;
+    ARRAY_RESERVE(e->items, e->count, e->cap, 16);
+    e->items[e->count++] = (struct edge){key, kind, work};
 }
 
-uint64_t mvcc_delete_response_bytes(const struct mvcc_store *s, const struct wire_delete_req *req)
+static void compare_edges_add(struct edges *e, const struct wire_compare *c)
 {
-    return req->prev_kv ? deleted_sum(s, req).bytes : 0;
-}
-
-static uint64_t range_bytes(const struct mvcc_store *s, const struct wire_range_req *req)
-{
-    struct keyrange r = keyrange_make(req->key, req->range_end);
-    bool is_unfiltered = req->limit == 0 && req->revision == 0 && !req->keys_only &&
-                         !req->count_only && req->min_mod_revision == 0 &&
-                         req->max_mod_revision == 0 && req->min_create_revision == 0 &&
-                         req->max_create_revision == 0;
-    return is_unfiltered ? write_range_sum(s, &r).bytes : 0;
-}
-
-static uint64_t txn_bytes(struct mvcc_store *s, const struct wire_txn_req *req, uint64_t *budget);
-
-static uint64_t ops_bytes(struct mvcc_store *s, const struct wire_op *ops, size_t count,
-                          uint64_t *budget)
-{
-    uint64_t sum = 0;
-    for (size_t i = 0; i < count; i++) {
-        switch (ops[i].kind) {
-        case WIRE_OP_RANGE: sum += range_bytes(s, &ops[i].range); break;
-        case WIRE_OP_PUT: sum += mvcc_put_response_bytes(s, &ops[i].put); break;
-        case WIRE_OP_DELETE: return sum + mvcc_delete_response_bytes(s, &ops[i].del);
-        case WIRE_OP_TXN: return sum + txn_bytes(s, ops[i].txn, budget);
-        case WIRE_OP_NONE: break;
-        }
+    struct keyrange r = keyrange_make(c->key, c->range_end);
+    bool reads_value = c->target == WIRE_COMPARE_VALUE;
+    int32_t work = WORK_COMPARE + (reads_value ? WORK_RECORD : 0);
+    if (r.is_single && reads_value) { /* the value may become large */
+        edge_add(e, r.key, EDGE_START, WORK_COMPARE);
+        edge_add(e, r.key, EDGE_SINGLE_END, -WORK_COMPARE);
+    } else if (r.is_open_end) {
+        edge_add(e, r.key, EDGE_START, work);
+    } else if (!r.is_single && slice_compare(r.key, r.end) < 0) {
+        edge_add(e, r.key, EDGE_START, work);
+        edge_add(e, r.end, EDGE_RANGE_END, -work);
     }
-    return sum;
 }
 
-static uint64_t txn_bytes(struct mvcc_store *s, const struct wire_txn_req *req, uint64_t *budget)
+static int edge_compare(const void *left, const void *right)
 {
-    enum txn_branch branch = txn_branch(s, req, budget);
-    uint64_t success =
-        branch == TXN_FAILURE ? UINT64_MAX : ops_bytes(s, req->success, req->success_count, budget);
-    uint64_t failure =
-        branch == TXN_SUCCESS ? UINT64_MAX : ops_bytes(s, req->failure, req->failure_count, budget);
-    return success < failure ? success : failure;
+    const struct edge *a = left, *b = right;
+    int order = slice_compare(a->key, b->key);
+    return order != 0 ? order : (int)a->kind - (int)b->kind;
 }
 
-uint64_t mvcc_txn_response_bytes(struct mvcc_store *s, const struct wire_txn_req *req)
+static bool overlap_is_too_deep(struct edges *e)
 {
-    uint64_t budget = TXN_BRANCH_BUDGET;
-    return txn_bytes(s, req, &budget);
+    int64_t work = 0;
+    if (e->count > 1) {
+        qsort(e->items, e->count, sizeof(*e->items), edge_compare);
+    }
+    for (size_t i = 0; i < e->count && work <= OVERLAP_WORK_MAX; i++) {
+        work += e->items[i].work;
+    }
+    return work > OVERLAP_WORK_MAX;
 }
 
 /* ---- Txn cost ---- */
-
-enum {
-    WORK_COMPARE = 2 * WORK_VISIT, /* a visit that tests the key */
-    KEY_ONLY_BYTES = 256,          /* assumed size of a result without its value */
-};
 
 static const struct wire_delete_req DELETE_ALL = {.key = {(const uint8_t *)"", 1},
                                                   .range_end = {(const uint8_t *)"", 1}};
@@ -174,6 +174,7 @@ struct estimate {
     bool has_unreadable;
     uint64_t delete_bytes; /* memory for tombstones, in both branches */
     uint64_t spanned;      /* index entries counted so far, in both branches */
+    struct edges compares;
 };
 
 struct extent {
@@ -197,6 +198,7 @@ static struct extent extent_of(struct estimate *e, struct slice key, struct slic
 static uint64_t compare_work(struct estimate *e, const struct wire_compare *c)
 {
     struct extent x = extent_of(e, c->key, c->range_end);
+    compare_edges_add(&e->compares, c);
     uint64_t work = WORK_COMPARE * (1 + x.live.count + x.deleted);
     if (c->target == WIRE_COMPARE_VALUE) {
         work += WORK_RECORD * x.live.count + x.live.bytes / WORK_COPY_BYTES;
@@ -217,13 +219,8 @@ static struct mvcc_txn_cost range_cost(struct estimate *e, const struct wire_ran
         return (struct mvcc_txn_cost){.work = WORK_VISIT * (1 + (is_historical ? keys : 0))};
     }
     uint64_t visited = is_historical || has_filter || is_sorted ? x.live.count : results;
-    uint64_t mean = x.live.count == 0 ? 0 : x.live.bytes / x.live.count;
-    struct mvcc_txn_cost cost = {
-        .work =
-            WORK_COMPARE * (1 + visited + x.deleted) + WORK_RECORD * (is_sorted ? keys : results),
-        .response_bytes =
-            results * (req->keys_only && mean > KEY_ONLY_BYTES ? KEY_ONLY_BYTES : mean),
-    };
+    struct mvcc_txn_cost cost = {.work = WORK_COMPARE * (1 + visited + x.deleted) +
+                                         (is_sorted ? WORK_RECORD * keys : WORK_VISIT * results)};
     if (req->sort_target == WIRE_SORT_VALUE) {
         cost.work += x.live.bytes / WORK_COPY_BYTES;
     }
@@ -233,8 +230,7 @@ static struct mvcc_txn_cost range_cost(struct estimate *e, const struct wire_ran
 static struct mvcc_txn_cost put_cost(struct estimate *e, const struct wire_put_req *req)
 {
     uint64_t copied = req->ignore_value ? old_record_bytes(e->store, req) : 0;
-    return (struct mvcc_txn_cost){WORK_RECORD, mvcc_put_response_bytes(e->store, req),
-                                  WRITE_COPIES * copied};
+    return (struct mvcc_txn_cost){WORK_RECORD, WRITE_COPIES * copied};
 }
 
 static struct mvcc_txn_cost delete_cost(struct estimate *e, const struct wire_delete_req *req)
@@ -246,8 +242,7 @@ static struct mvcc_txn_cost delete_cost(struct estimate *e, const struct wire_de
     }
     struct extent x = extent_of(e, req->key, req->range_end);
     e->delete_bytes += mvcc_delete_write_bytes(e->store, req);
-    return (struct mvcc_txn_cost){.work = WORK_VISIT * (1 + x.live.count + x.deleted),
-                                  .response_bytes = req->prev_kv ? x.live.bytes : 0};
+    return (struct mvcc_txn_cost){.work = WORK_VISIT * (1 + x.live.count + x.deleted)};
 }
 
 static struct mvcc_txn_cost txn_cost(struct estimate *e, const struct wire_txn_req *req);
@@ -269,9 +264,7 @@ static struct mvcc_txn_cost ops_cost(struct estimate *e, const struct wire_op *o
     struct mvcc_txn_cost sum = {0};
     for (size_t i = 0; i < count; i++) {
         struct mvcc_txn_cost one = op_cost(e, &ops[i]);
-        /* Each level of nesting copies the response once more. */
-        sum.work += one.work + one.response_bytes / WORK_COPY_BYTES;
-        sum.response_bytes += one.response_bytes;
+        sum.work += one.work;
         sum.write_bytes += one.write_bytes;
     }
     return sum;
@@ -287,7 +280,6 @@ static struct mvcc_txn_cost txn_cost(struct estimate *e, const struct wire_txn_r
     struct mvcc_txn_cost failure = ops_cost(e, req->failure, req->failure_count);
     return (struct mvcc_txn_cost){
         .work = compares + u64_max(success.work, failure.work),
-        .response_bytes = u64_max(success.response_bytes, failure.response_bytes),
         .write_bytes = u64_max(success.write_bytes, failure.write_bytes),
     };
 }
@@ -298,6 +290,9 @@ struct mvcc_txn_cost mvcc_txn_cost(const struct mvcc_store *s, const struct wire
     struct estimate e = {.store = s, .has_unreadable = has_unreadable};
     struct mvcc_txn_cost cost = txn_cost(&e, req);
     cost.write_bytes += u64_min(e.delete_bytes, mvcc_delete_write_bytes(s, &DELETE_ALL));
-    cost.work = e.spanned > ESTIMATE_SPAN_MAX ? UINT64_MAX : cost.work;
+    if (e.spanned > ESTIMATE_SPAN_MAX || overlap_is_too_deep(&e.compares)) {
+        cost.work = UINT64_MAX;
+    }
+    mem_free(e.compares.items);
     return cost;
 }
