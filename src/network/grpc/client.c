@@ -406,6 +406,15 @@ static int request_submit(struct grpc_client_call *call,
     return err;
 }
 
+static void going_away_begin(struct grpc_client *c, uint32_t code, struct slice debug)
+{
+    bool is_first = !c->is_going_away;
+    c->is_going_away = true;
+    if (is_first && c->ops->on_goaway != NULL) {
+        c->ops->on_goaway(c->arg, code, debug);
+    }
+}
+
 struct grpc_client_call *grpc_client_start(struct grpc_client *c,
                                            const struct grpc_client_call_options *opts)
 {
@@ -426,6 +435,9 @@ struct grpc_client_call *grpc_client_start(struct grpc_client *c,
     }
     if (opts->timeout_ms != 0) {
         grpc_deadlines_add(&c->deadlines, &call->deadline, env_mono_ms(c->env) + opts->timeout_ms);
+    }
+    if (!h2_session_has_stream_ids(c->h2)) {
+        going_away_begin(c, H2_NO_ERROR, SLICE_NULL);
     }
     mark_dirty(c);
     return call;
@@ -521,12 +533,7 @@ static void on_begin(void *arg, struct h2_stream *st)
 static void on_goaway(void *arg, int32_t last_id, uint32_t code, struct slice debug)
 {
     (void)last_id;
-    struct grpc_client *c = arg;
-    bool is_first = !c->is_going_away;
-    c->is_going_away = true;
-    if (is_first && c->ops->on_goaway != NULL) {
-        c->ops->on_goaway(c->arg, code, debug);
-    }
+    going_away_begin(arg, code, debug);
 }
 
 static const struct h2_session_ops session_ops = {.on_begin = on_begin, .on_goaway = on_goaway};
@@ -550,6 +557,7 @@ int grpc_client_create(struct env *env, struct pool *pool, const struct grpc_cli
         .accepts_withdrawn =
             true, /* the client library retries a rejected call on another member */
         .stream_window = GRPC_CLIENT_STREAM_WINDOW,
+        .used_stream_ids = opts->used_stream_ids,
         .conn_window = CLIENT_CONN_WINDOW,
         .header_list_max = LIMIT_HEADER_LIST_BYTES,
     };

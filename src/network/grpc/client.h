@@ -63,6 +63,7 @@ struct grpc_client_options {
     uint64_t ping_interval_ms; /* 0: no keepalive pings; use at least 10 s */
     uint64_t ping_timeout_ms;
     bool ping_without_stream;
+    uint32_t used_stream_ids; /* see struct h2_options */
 };
 
 /* Starts a call. Never returns NULL: a failure is reported later through on_done. The request is
@@ -91,7 +92,8 @@ void grpc_client_call_unpause(struct grpc_client_call *call);
 
 struct grpc_client_ops {
     void (*on_want_write)(void *arg);
-    /* The server sent GOAWAY. New calls need a new connection. */
+    /* The server sent GOAWAY, or grpc_client_start has taken the last stream ID.
+     * New calls need a new connection. */
     void (*on_goaway)(void *arg, uint32_t code, struct slice debug);
 };
 
@@ -107,7 +109,7 @@ MUST_USE int grpc_client_recv(struct grpc_client *c, struct slice bytes);
 MUST_USE int grpc_client_send(struct grpc_client *c, struct http_out *out, size_t max);
 /* Returns whether the session has ended and the connection can be closed. */
 bool grpc_client_is_done(const struct grpc_client *c);
-/* Returns false after GOAWAY. */
+/* Returns false after on_goaway. */
 bool grpc_client_can_start(const struct grpc_client *c);
 /* Runs keepalive. Returns the monotonic time in ms for the next call, or 0 if a ping has timed
  * out. */

@@ -90,6 +90,7 @@ struct h2_session_ops {
 };
 
 struct h2_options {
+    uint32_t used_stream_ids; /* client: lets a test start near the end of the 2^30 IDs */
     bool is_server;
     bool accepts_withdrawn;          /* client: see h2_session_peer_accepts_withdrawn */
     uint32_t max_concurrent_streams; /* announced in SETTINGS; 0: omitted */
@@ -151,6 +152,8 @@ size_t h2_session_control_bytes(const struct h2_session *s);
 bool h2_session_peer_accepts_withdrawn(const struct h2_session *s);
 /* Queues a PING with the given payload. */
 void h2_session_ping(struct h2_session *s, const uint8_t opaque[8]);
+/* Client: returns false once a further request would not get a stream ID. */
+bool h2_session_has_stream_ids(const struct h2_session *s);
 /* Queues GOAWAY(2^31-1, NO_ERROR) to announce a shutdown. New streams are still accepted. */
 void h2_session_shutdown_notice(struct h2_session *s, struct slice debug);
 /* Queues GOAWAY with the last processed stream ID. Open streams continue, and new ones are

@@ -184,7 +184,8 @@ struct h2_session {
     int64_t recv_window;
     uint32_t conn_window;
     uint32_t conn_consumed;
-    uint32_t stream_window;      /* initial receive window, as acknowledged by the peer */
+    uint32_t stream_window; /* initial receive window, as acknowledged by the peer */
+    uint32_t request_count; /* client: each takes a stream ID, also if it still waits for one */
     uint32_t next_stream_window; /* takes effect when our SETTINGS are acknowledged */
 
     /* Sending. */

@@ -29,6 +29,8 @@ int h2_session_create(const struct h2_options *opts, struct pool *pool,
     s->ops = ops;
     s->arg = arg;
     s->is_server = opts->is_server;
+    s->request_count = opts->used_stream_ids;
+    s->last_id = opts->used_stream_ids == 0 ? 0 : (int32_t)(2 * opts->used_stream_ids - 1);
     s->quota = opts->quota;
     s->header_list_max = or_default(opts->header_list_max, LIMIT_HEADER_LIST_BYTES);
     s->streams_max = or_default(opts->streams_max, H2_STREAMS_MAX);
@@ -157,9 +159,15 @@ int h2_session_request(struct h2_session *s, const struct h2_header *headers, si
     } else {
         request_open(st, headers, count, has_body);
     }
+    s->request_count++;
     h2_stream_set_ops(st, ops, user);
     *out = st;
     return 0;
+}
+
+bool h2_session_has_stream_ids(const struct h2_session *s)
+{
+    return s->request_count <= H2_ID_MAX / 2;
 }
 
 static void open_waiting_requests(struct h2_session *s)
@@ -285,7 +293,7 @@ bool h2_session_wants_write(const struct h2_session *s)
 bool h2_session_is_done(const struct h2_session *s)
 {
     return (s->is_terminated ||
-            ((s->has_sent_goaway || s->is_closed_to_requests) && s->stream_count == 0)) &&
+            ((is_closing(s) || !h2_session_has_stream_ids(s)) && s->stream_count == 0)) &&
            !h2_session_wants_write(s);
 }
 

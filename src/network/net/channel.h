@@ -21,8 +21,8 @@ struct net_channel;
 struct net_channel_events {
     /* The first bytes from the server have arrived. May be NULL. */
     void (*on_up)(void *arg);
-    /* The server sent GOAWAY. Running calls continue, but new ones need a new channel. May be
-     * NULL. */
+    /* The server sent GOAWAY, or the stream IDs are used up. Running calls continue, but new ones
+     * need a new channel. May be NULL. */
     void (*on_goaway)(void *arg);
     /* The final event, after on_done of all calls. `err` is an ERR_* value. `text` is in grpc-go's
      * format, such as `connection error: desc = "transport: ..."`. */

@@ -11,6 +11,7 @@
 enum {
     CONNECT_TIMEOUT_MS = 5000,
     METADATA_MAX = 3,
+    DRAINING_MAX = 64, /* connections per endpoint; beyond that, the oldest is closed */
     DEADLINE_SLACK_MS = 20,
     LOGIN_TIMEOUT_MS = 5000
 };
@@ -19,15 +20,23 @@ enum link_state {
     LINK_IDLE, /* not connected; connects when a call needs it */
     LINK_CONNECTING,
     LINK_UP,
-    LINK_DRAINING, /* after GOAWAY: running calls finish, and no new ones start */
-    LINK_BACKOFF,  /* failed; the timer makes it idle again */
+    LINK_BACKOFF, /* failed; the timer makes it idle again */
 };
 
-/* The connection to one endpoint. */
+struct connection {
+    struct link *link;
+    struct net_channel *channel;
+    struct list_node node; /* in link.draining */
+};
+
+/* The connections to one endpoint. */
 struct link {
     struct client *client;
     struct client_endpoint endpoint;
-    struct net_channel *channel; /* set while connecting, up or draining */
+    struct connection *current; /* set while connecting or up */
+    /* Connections that accept no new call, oldest first. A watch can keep one open forever. */
+    struct list draining;
+    size_t draining_count;
     struct env_timer timer;
     uint64_t backoff_ms;
     struct buf failure; /* reason for the last connection failure */
@@ -103,6 +112,7 @@ static int links_init(struct client *c, const struct client_conf *conf)
     for (size_t i = 0; i < conf->endpoint_count; i++) {
         struct link *l = &c->links[i];
         *l = (struct link){.client = c, .backoff_ms = CLIENT_RECONNECT_MS};
+        list_init(&l->draining);
         int err = client_endpoint_parse(conf->endpoints[i], &l->endpoint);
         if (err != 0) {
             return err;
@@ -202,16 +212,17 @@ struct client_endpoint_state client_endpoint_at(const struct client *c, size_t i
 {
     ensure(i < c->link_count);
     const struct link *l = &c->links[i];
-    bool is_up = l->state == LINK_UP || l->state == LINK_DRAINING;
+    bool is_up = l->state == LINK_UP;
     return (struct client_endpoint_state){
         .addr = l->endpoint.addr,
         .failure = l->failure.len == 0 ? "" : (const char *)l->failure.data,
         .cause = l->cause,
         .reason = buf_slice(&l->reason),
-        .timeout_err = l->channel != NULL ? net_channel_timeout_err(l->channel) : ERR_TIMED_OUT,
+        .timeout_err =
+            l->current != NULL ? net_channel_timeout_err(l->current->channel) : ERR_TIMED_OUT,
         .is_up = is_up,
         .tls = c->conf.tls,
-        .cert_expiry_s = is_up ? net_channel_peer_cert_expiry_s(l->channel) : 0,
+        .cert_expiry_s = is_up ? net_channel_peer_cert_expiry_s(l->current->channel) : 0,
     };
 }
 
@@ -231,31 +242,66 @@ static void failure_begin(struct link *l)
 
 static void on_up(void *arg)
 {
-    struct link *l = arg;
+    struct connection *conn = arg;
+    struct link *l = conn->link;
+    if (conn != l->current) {
+        return;
+    }
     l->state = LINK_UP;
     l->client->was_up = true;
     l->backoff_ms = CLIENT_RECONNECT_MS;
     schedule_dispatch(l->client);
 }
 
+/* Ends its calls. */
+static void connection_close(struct connection *conn)
+{
+    struct link *l = conn->link;
+    if (conn == l->current) {
+        l->current = NULL;
+    } else {
+        list_remove(&conn->node);
+        l->draining_count--;
+    }
+    net_channel_destroy(conn->channel);
+    mem_free(conn);
+}
+
+static void draining_trim(struct link *l, size_t count)
+{
+    while (l->draining_count > count) {
+        connection_close(LIST_ENTRY(list_first(&l->draining), struct connection, node));
+    }
+}
+
 static void on_goaway(void *arg)
 {
-    struct link *l = arg;
-    l->state = LINK_DRAINING;
+    struct connection *conn = arg;
+    struct link *l = conn->link;
+    ensure(conn == l->current);
+    list_push_back(&l->draining, &conn->node);
+    l->draining_count++;
+    l->current = NULL;
+    l->state = LINK_IDLE;
+    schedule_dispatch(l->client);
 }
 
 static void on_down(void *arg, int err, const char *text)
 {
-    struct link *l = arg;
+    struct connection *conn = arg;
+    struct link *l = conn->link;
     struct client *c = l->client;
     struct env_exec *exec = c->conf.env->exec;
+    if (conn != l->current) {
+        connection_close(conn);
+        return;
+    }
     failure_begin(l);
     buf_append_cstr(&l->failure, text[0] != '\0' ? text : err_text(err));
     (void)buf_cstr(&l->failure);
-    l->cause = net_channel_failure(l->channel, err, &l->reason);
-    bool was_up = l->state == LINK_UP || l->state == LINK_DRAINING;
-    net_channel_destroy(l->channel);
-    l->channel = NULL;
+    l->cause = net_channel_failure(l->current->channel, err, &l->reason);
+    bool was_up = l->state == LINK_UP;
+    connection_close(conn);
     if (was_up) {
         l->state = LINK_IDLE;
         schedule_dispatch(c);
@@ -282,6 +328,8 @@ static void link_connect(struct link *l)
     const struct client_conf *conf = &l->client->conf;
     struct env_exec *exec = conf->env->exec;
     uint64_t ping = conf->ping_interval_ms;
+    l->current = mem_zalloc(sizeof(*l->current));
+    l->current->link = l;
     struct net_channel_options opts = {
         .env = conf->env,
         .addr = l->endpoint.addr,
@@ -295,16 +343,17 @@ static void link_connect(struct link *l)
         .ping_without_stream = conf->ping_without_stream,
         .recv_bytes_max = conf->recv_bytes_max,
         .events = &link_events,
-        .arg = l,
+        .arg = l->current,
     };
     l->state = LINK_CONNECTING;
-    int err = net_channel_open(&opts, &l->channel);
+    int err = net_channel_open(&opts, &l->current->channel);
     if (err != 0) {
         failure_begin(l);
         buf_printf(&l->failure, "%s: %s", l->endpoint.addr, err_text(err));
         l->cause = err;
         (void)buf_cstr(&l->failure);
-        l->channel = NULL;
+        mem_free(l->current);
+        l->current = NULL;
         l->state = LINK_BACKOFF;
         exec->ops->timer_start(exec, &l->timer, CLIENT_RECONNECT_MAX_MS);
     }
@@ -314,10 +363,10 @@ static void link_close(struct link *l)
 {
     struct env_exec *exec = l->client->conf.env->exec;
     exec->ops->timer_stop(exec, &l->timer);
-    if (l->channel != NULL) {
-        net_channel_destroy(l->channel);
-        l->channel = NULL;
+    if (l->current != NULL) {
+        connection_close(l->current);
     }
+    draining_trim(l, 0);
 }
 
 /* Returns the next link that is up, round-robin, or NULL. Also starts connecting all idle links. */
@@ -583,7 +632,7 @@ static void call_run(struct client_call *call, struct link *l)
     };
     call_set_state(call, CALL_RUNNING);
     call->attempts++;
-    struct grpc_client *grpc = net_channel_client(l->channel);
+    struct grpc_client *grpc = net_channel_client(l->current->channel);
     bool is_client_stream = call->opts.is_client_stream && !call->is_half_closed;
     struct grpc_client_call *inner = is_client_stream
                                          ? grpc_client_start(grpc, &opts)
@@ -694,6 +743,9 @@ static void dispatch(struct client *c)
 static void on_dispatch(void *arg)
 {
     struct client *c = arg;
+    for (size_t i = 0; i < c->link_count; i++) {
+        draining_trim(&c->links[i], DRAINING_MAX);
+    }
     c->is_dispatch_scheduled = false;
     if (c->is_destroyed) {
         client_free(c);

@@ -349,6 +349,26 @@ static void drains_after_goaway(void **state)
     fixture_finish(c);
 }
 
+/* Used-up stream IDs are reported in the same way. */
+static void replaces_a_connection_that_a_long_call_keeps_open(void **state)
+{
+    (void)state;
+    struct result watch, next;
+    struct client *c = fixture_client(1);
+    call_start(c, &watch, true, 0);
+    channel_up(0);
+    channels[0].opts.events->on_goaway(channels[0].opts.arg);
+    call_start(c, &next, false, 0);
+    assert_int_equal(channel_count, 2);
+    channel_up(1);
+    assert_ptr_equal(calls[1].channel, &channels[1]);
+    assert_true(watch.done == 0 && !channels[0].is_destroyed);
+    end_call(&calls[0], GRPC_OK, "", true);
+    channel_down(0);
+    assert_true(channels[0].is_destroyed && client_endpoint_at(c, 0).is_up);
+    fixture_finish(c);
+}
+
 static void cancel_reports_once(void **state)
 {
     (void)state;
@@ -449,6 +469,7 @@ int main(void)
         cmocka_unit_test(call_fails_after_the_connect_timeout),
         cmocka_unit_test(connect_timeout_does_not_apply_to_reconnects),
         cmocka_unit_test(drains_after_goaway),
+        cmocka_unit_test(replaces_a_connection_that_a_long_call_keeps_open),
         cmocka_unit_test(cancel_reports_once),
         cmocka_unit_test(rejects_oversized_requests),
         cmocka_unit_test(rejects_invalid_configuration),

@@ -307,9 +307,51 @@ static void a_source_is_limited_by_flow_control(void **state)
     bed_free(&b);
 }
 
+static void on_want_write(void *arg)
+{
+    (void)arg;
+}
+
+static void on_going_away(void *arg, uint32_t code, struct slice debug)
+{
+    (void)code;
+    (void)debug;
+    ++*(int *)arg;
+}
+
+static void the_last_stream_id_asks_for_a_new_connection(void **state)
+{
+    (void)state;
+    static const struct grpc_client_ops ops = {on_want_write, on_going_away};
+    const struct grpc_client_options options = {.authority = "h", .used_stream_ids = (1 << 30) - 3};
+    struct bed b;
+    struct result open, r;
+    int notices = 0;
+    bed_make(&b, 4096);
+    grpc_client_destroy(b.client, "");
+    assert_int_equal(grpc_client_create(&b.f->env, b.pool, &options, &ops, &notices, &b.client), 0);
+    struct grpc_client_call *call = start(&b, "/t.S/Echo", &open, 0);
+    for (int i = 0; i < 2; i++) {
+        unary(&b, "/t.S/Echo", SLICE_LIT("x"), &r);
+        assert_int_equal(notices, i);
+        settle(&b);
+        expect(&r, GRPC_OK, "");
+        buf_deinit(&r.got);
+    }
+    assert_false(grpc_client_can_start(b.client) || grpc_client_is_done(b.client));
+    grpc_client_call_send(call, SLICE_LIT("x"));
+    grpc_client_call_half_close(call);
+    settle(&b);
+    expect(&open, GRPC_OK, "");
+    assert_true(grpc_client_is_done(b.client));
+    buf_deinit(&open.got);
+    bed_free(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_last_stream_id_asks_for_a_new_connection),
         cmocka_unit_test(echoes_any_size_and_fragmentation),
         cmocka_unit_test(errors_have_their_code_and_text),
         cmocka_unit_test(server_rejects_oversized_message),
