@@ -82,7 +82,7 @@ static void on_directories(struct objstore_call *call)
     }
     if (call->err == 0 && call->has_more) {
         char *after = mem_strdup(call->entries[call->count - 1].name);
-        objstore_list(c->store, "", after, true, call);
+        objstore_list(c->store, "", after, OBJSTORE_DIRS, call);
         mem_free(after);
         return;
     }
@@ -96,7 +96,7 @@ void backup_catalog_start(struct backup_catalog *c)
     c->next = 0;
     c->call.on_done = on_directories;
     c->call.arg = c;
-    objstore_list(c->store, "", NULL, true, &c->call);
+    objstore_list(c->store, "", NULL, OBJSTORE_DIRS, &c->call);
 }
 
 void backup_catalog_cancel(struct backup_catalog *c)

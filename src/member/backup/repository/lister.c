@@ -29,7 +29,7 @@ static void page_request(struct backup_lister *l)
 {
     ensure(l->read.job == NULL);
     l->call.arg = l;
-    objstore_list(l->store, l->directory, l->after[0] == '\0' ? NULL : l->after, l->dirs_only,
+    objstore_list(l->store, l->directory, l->after[0] == '\0' ? NULL : l->after, l->scope,
                   &l->call);
 }
 
@@ -123,7 +123,7 @@ static void log_start(struct backup_lister *l)
     l->list.distrust_count = 0;
     backup_timeline_path(&l->timeline, "log", l->directory);
     l->after[0] = '\0';
-    l->dirs_only = false;
+    l->scope = OBJSTORE_RECURSIVE;
     l->call.on_done = on_log_page;
     log_request(l);
 }
@@ -154,7 +154,7 @@ static void pieces_list(struct backup_lister *l, size_t index,
     l->on_pieces = on_pieces;
     backup_base_directory(&l->timeline, &l->list.bases[index].name, l->directory);
     l->after[0] = '\0';
-    l->dirs_only = false;
+    l->scope = OBJSTORE_RECURSIVE;
     l->call.on_done = on_pieces_page;
     page_request(l);
 }
@@ -276,7 +276,7 @@ void backup_lister_start(struct backup_lister *l)
     }
     backup_timeline_path(&l->timeline, "image", l->directory);
     l->after[0] = '\0';
-    l->dirs_only = !l->lists_all_pieces;
+    l->scope = l->lists_all_pieces ? OBJSTORE_RECURSIVE : OBJSTORE_DIRS;
     l->call.on_done = on_bases_page;
     page_request(l);
 }

@@ -44,7 +44,7 @@ struct backup_lister {
     struct backup_read read;
     char directory[BACKUP_NAME_BYTES];
     char after[LIMIT_OBJECT_NAME_BYTES + 2];
-    bool dirs_only;
+    enum objstore_scope scope;
     size_t base_at; /* the base backup that is being listed or verified */
     struct backup_list pieces;
     void (*on_pieces)(struct backup_lister *l);

@@ -136,7 +136,7 @@ static void results_list(struct backup_presence_check *a, const char *after)
     a->call.on_done = on_names;
     a->call.arg = a;
     a->call.timeout_ms = 0;
-    objstore_list(a->repo->store, prefix, after, false, &a->call);
+    objstore_list(a->repo->store, prefix, after, OBJSTORE_RECURSIVE, &a->call);
 }
 
 /* Records are never deleted, so only the first listing has all of them. A verification that ends

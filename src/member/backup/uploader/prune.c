@@ -208,7 +208,7 @@ static void page_request(struct backup_prune *s)
     s->page_at = 0;
     s->page.on_done = on_page;
     s->page.arg = s;
-    objstore_list(s->repo->store, directory, after, false, &s->page);
+    objstore_list(s->repo->store, directory, after, OBJSTORE_RECURSIVE, &s->page);
     mem_free(after);
 }
 
@@ -360,9 +360,8 @@ static void on_catalog(struct backup_catalog *c)
         own = c->timelines[i].id == s->own_id ? &c->timelines[i] : own;
     }
     s->includes_ancestors =
-        backup_timeline_choose(c->timelines, c->count, 0, &chosen, &error) == 0 &&
-        &c->timelines[chosen] == own &&
-        backup_timeline_check_sole_history(c->timelines, c->count, chosen, &error) == 0;
+        backup_timeline_choose_latest(c->timelines, c->count, 0, &chosen, &error) == 0 &&
+        &c->timelines[chosen] == own;
     buf_deinit(&error);
     timeline_begin(s, &s->own, own);
 }
