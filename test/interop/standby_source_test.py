@@ -10,7 +10,7 @@ import pytest
 from cairn_test import HANG_S, free_port, until
 from conditions import expect_condition
 from proxy import Proxy
-from standby import Load, Relay, Source, Standby, restore_source, short_leases_remain, value_of
+from standby import AUTOMATIC, Load, Relay, Source, Standby, restore_source, short_leases_remain, value_of
 
 VERSIONS = ['3.5', pytest.param('3.7', marks=pytest.mark.nightly)]
 MB = 1_000_000
@@ -104,6 +104,45 @@ def test_download_ends_before_the_quota(t, version):
         source.ctl('compaction', str(revision), '--physical')
         time.sleep(0.1)
     assert 'grows during a snapshot' in command.communicate(timeout=HANG_S)[1] and source.snapshots() == 2
+
+
+def reseed_behind_load_balancer(t):
+    """Returns the source and the running command. Only the snapshot's connection leads to the second member."""
+    source = etcd(t, '3.7', f'--quota-backend-bytes={100 * MB}', size=2, has_auth=False)
+    source.caller().fill(b'/seeded/', 18_000, b'v' * 3000)
+    link = source.members[0].relay
+    s = Standby(source, args=[f'--standby-of=https://127.0.0.1:{link.port}']).start()
+    s.catch_up()
+    link.target, link.rate = source.members[1].client_port, MB
+    t.processes.append(command := subprocess.Popen([t.bin('cairnctl'), f'--endpoints={s.endpoint}', 'standby', 'reseed'], stderr=subprocess.PIPE, text=True))
+    until('the download runs', lambda: source.snapshots() == 2)
+    return source, command
+
+
+def test_quota_of_the_sender_behind_a_load_balancer(t):
+    source, command = reseed_behind_load_balancer(t)
+    caller = source.caller()
+    for _ in range(60):
+        source.ctl('compaction', str(caller.put(b'large', b'v' * (MB // 4)).header.revision), '--physical')
+        time.sleep(0.2)
+    assert 'grows during a snapshot' in command.communicate(timeout=HANG_S)[1] and source.ctl('alarm', 'list')[0] == ''
+
+
+def test_defragmentation_of_the_sender_behind_a_load_balancer(t):
+    source, command = reseed_behind_load_balancer(t)
+    t.run([t.bin('cairnctl'), f'--endpoints=127.0.0.1:{source.members[1].plain_port}', 'defrag', '--command-timeout=120s'])
+    assert 'canceled to protect the source' in command.communicate(timeout=HANG_S)[1]
+
+
+def test_unknown_sender_needs_a_command(t):
+    source = etcd(t, '3.7', size=2, has_auth=False)
+    s, _ = behind_proxy(source, AUTOMATIC)
+    s.start().catch_up()
+    source.ctl('role', 'add', 'new')
+    until('the standby decides', lambda: 'a proxy hides' in s.status()['users_problem'] or source.snapshots() > 1)
+    assert source.snapshots() == 1 and '`cairnctl standby reseed`' in s.status()['users_problem']
+    s.ctl('standby', 'reseed')
+    assert 'new' in s.ctl('role', 'list')[0] and 'may reach its quota' in s.log()
 
 
 @pytest.mark.parametrize('version', ['3.5', '3.7'])

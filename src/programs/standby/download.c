@@ -4,6 +4,8 @@
  *
  * While etcd sends a snapshot, it cannot reuse freed pages, and a defragmentation blocks all its
  * requests. The download therefore runs only while the source's Status shows that it is well (S8).
+ * Status is polled on the snapshot's connection, because a load balancer may send the others to
+ * another member. It is also polled on the others, where it does not queue behind the snapshot.
  *
  * The event loop collects data while a job writes the previous part. The last 32 bytes of the
  * snapshot are always held back, because at the end they are its SHA-256 hash.
@@ -19,6 +21,10 @@ enum { FILE_MODE = 0600, STALL_MS = 60000, WRITE_BYTES = 1 << 20, RECEIVED_BYTES
 enum { STATUS_INTERVAL_MS = 200, FORECAST_MS = 5000, QUOTA_PERCENT_MAX = 90, ARENA_BYTES = 256 };
 /* Before the download. The watch must not start after the snapshot, and a proxy hides its members. */
 enum { STATUS_ROUNDS = 3 };
+/* The sender is known if one member gives this many consecutive responses. */
+enum { SENDER_ROUNDS = 8 };
+/* Flow control lets less than this much of the snapshot precede a prompt response. */
+enum { QUEUED_BYTES_MAX = 2 * GRPC_CLIENT_STREAM_WINDOW };
 
 /* ---- the job ---- */
 
@@ -150,6 +156,7 @@ static void receive_end(struct standby *s, int err, const char *reason)
         client_call_cancel(d->backlog.call);
     }
     standby_source_request_end(&d->status);
+    standby_source_request_end(&d->sender.status);
     standby_wake(s);
 }
 
@@ -238,7 +245,6 @@ static void streams_start(struct standby *s)
     log_info("requesting a snapshot of the source", LOG_U64("bytes", d->total_bytes));
     d->stage = DOWNLOAD_RECEIVING;
     d->start_ms = d->progress_ms = env_mono_ms(s->env);
-    d->client = standby_source_connect(s, 0, s->endpoints.count);
     d->snapshot.call =
         standby_source_start(d->client, SOURCE_SNAPSHOT, NULL,
                              (struct client_call_options){
@@ -264,22 +270,26 @@ static void watch_start(struct standby *s)
 
 /* ---- the source's health ---- */
 
-/* The file grows only when its free pages are used up, or are too fragmented. */
-static void status_assess(struct standby *s, const Etcdserverpb__StatusResponse *r)
+/* The file grows only when its free pages are used up, or are too fragmented. The response may
+ * be `age_ms` old, and the next one may take as long. */
+static void status_assess(struct standby *s, const struct source_call *status, uint64_t age_ms)
 {
+    const Etcdserverpb__StatusResponse *r = &status->as.status;
     struct download *d = &s->download;
     char reason[STANDBY_REASON_BYTES];
     int64_t setting = r->dbsizequota != 0 ? r->dbsizequota : s->member->driver.quota_bytes;
     uint64_t quota = setting == 0 ? LIMIT_QUOTA_BYTES_DEFAULT : (uint64_t)setting;
     uint64_t file = (uint64_t)r->dbsize, used = (uint64_t)r->dbsizeinuse;
     if (d->stage < DOWNLOAD_RECEIVING) {
-        int64_t revision = standby_source_header(buf_slice(&d->status.response)).revision;
+        int64_t revision = standby_source_header(buf_slice(&status->response)).revision;
         d->total_bytes = d->file_bytes = u64_max(d->file_bytes, file);
         d->used_bytes = u64_max(d->used_bytes, used);
         d->watch_rev = revision < d->watch_rev ? revision : d->watch_rev;
     }
-    uint64_t elapsed_ms = u64_max(env_mono_ms(s->env) - d->start_ms, FORECAST_MS / 4);
-    uint64_t growth = (u64_max(used, d->used_bytes) - d->used_bytes) / elapsed_ms * FORECAST_MS;
+    uint64_t elapsed_ms =
+        u64_max(env_mono_ms(s->env) - d->start_ms, age_ms + FORECAST_MS / 4) - age_ms;
+    uint64_t growth =
+        (u64_max(used, d->used_bytes) - d->used_bytes) / elapsed_ms * (FORECAST_MS + 2 * age_ms);
     if (u64_max(used + growth, file > d->file_bytes ? file : 0) >=
         quota / 100 * QUOTA_PERCENT_MAX) {
         standby_reason(
@@ -292,25 +302,110 @@ static void status_assess(struct standby *s, const Etcdserverpb__StatusResponse 
     }
 }
 
-/* The client uses the endpoints in turn, and any of them may be sending the snapshot. */
+static void status_fail(struct standby *s, int err, const char *failure)
+{
+    char reason[STANDBY_REASON_BYTES];
+    standby_reason(reason, "canceled to protect the source, which does not report its status: %s",
+                   failure);
+    receive_end(s, err, reason);
+}
+
+/* The client uses the endpoints in turn. */
 static void status_tick(struct standby *s)
 {
     struct download *d = &s->download;
-    char reason[STANDBY_REASON_BYTES];
     uint64_t now = env_mono_ms(s->env);
     if (d->status.err != 0) {
-        standby_reason(reason,
-                       "canceled to protect the source, which does not report its status: %s",
-                       d->status.failure);
-        receive_end(s, d->status.err, reason);
+        status_fail(s, d->status.err, d->status.failure);
     } else if (d->status.response.len > 0) {
         d->status_count++;
-        status_assess(s, &d->status.as.status);
+        status_assess(s, &d->status, 0);
         standby_source_request_end(&d->status);
     }
     if (d->err == 0 && (d->status_count % s->endpoints.count != 0 || now >= d->status_ms)) {
         d->status_ms = now + STATUS_INTERVAL_MS;
         standby_source_request(s, &d->status, SOURCE_STATUS, NULL);
+    }
+}
+
+/* ---- the member that sends the snapshot ---- */
+
+/* Connects to the first reachable endpoint from `first` on. Returns false if there is none. */
+static bool sender_select(struct standby *s, size_t first)
+{
+    struct download *d = &s->download;
+    for (size_t i = first; i < s->endpoints.count; i++) {
+        if (client_endpoint_at(s->client, i).is_up) {
+            standby_source_request_end(&d->sender.status);
+            standby_source_disconnect(&d->client);
+            d->sender = (struct download_sender){.endpoint = i};
+            d->client = standby_source_connect(s, i, 1);
+            standby_wake(s);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The ID changes if a proxy routes each call separately, or a new connection leads elsewhere. */
+static void sender_identify(struct standby *s, uint64_t member_id)
+{
+    struct download *d = &s->download;
+    if (d->sender.status_count++ == 0) {
+        d->sender.member_id = member_id;
+    }
+    if (member_id == d->sender.member_id || d->sender.is_unknown) {
+        return;
+    }
+    if (d->stage != DOWNLOAD_IDENTIFYING) {
+        receive_end(s, ERR_NET,
+                    "canceled to protect the source: a load balancer switched to another member. "
+                    "List the members' own URLs in --standby-of");
+    } else if (d->is_automatic) {
+        receive_end(
+            s, ERR_UNSUPPORTED,
+            "a proxy hides which member would send the snapshot. List the members' own URLs in "
+            "--standby-of, or accept the risk to its quota with `cairnctl standby reseed`");
+    } else {
+        d->sender.is_unknown = true;
+        log_warn(
+            "a proxy hides which member sends the snapshot, so that member may reach its quota "
+            "unnoticed. List the members' own URLs in --standby-of",
+            LOG_U64("bytes", d->total_bytes));
+    }
+}
+
+static void sender_tick(struct standby *s)
+{
+    struct download *d = &s->download;
+    struct source_call *status = &d->sender.status;
+    uint64_t now = env_mono_ms(s->env), age_ms = now - d->sender.asked_ms;
+    /* Later calls can queue behind the snapshot, so they have no fixed timeout. */
+    bool is_identifying = d->sender.status_count + 1 < SENDER_ROUNDS;
+    if (status->call != NULL) {
+        if (age_ms >= STANDBY_STATUS_MS && d->bytes - d->sender.asked_bytes > QUEUED_BYTES_MAX) {
+            status_fail(s, ERR_TIMED_OUT, "the member that sends the snapshot does not respond");
+        }
+        return;
+    }
+    bool is_unfit =
+        status->err != 0 || status->as.status.islearner || status->as.status.n_errors > 0;
+    if (is_identifying && is_unfit && sender_select(s, d->sender.endpoint + 1)) {
+        return;
+    }
+    if (status->err != 0) {
+        status_fail(s, status->err, status->failure);
+    } else if (status->response.len > 0) {
+        uint64_t member_id = standby_source_header(buf_slice(&status->response)).member_id;
+        status_assess(s, status, age_ms);
+        sender_identify(s, member_id);
+        standby_source_request_end(status);
+    }
+    if (d->err == 0 && (is_identifying || age_ms >= STATUS_INTERVAL_MS)) {
+        d->sender.asked_ms = now;
+        d->sender.asked_bytes = d->bytes;
+        standby_source_request_on(s, d->client, is_identifying ? STANDBY_STATUS_MS : 0, status,
+                                  SOURCE_STATUS, NULL);
     }
 }
 
@@ -322,12 +417,13 @@ bool standby_download_is_allowed(const struct standby *s)
            standby_wall_ms(s) / 1000 - s->state.snapshot_s > s->snapshot_interval_s;
 }
 
-void standby_download_start(struct standby *s, const char *path, bool watches)
+void standby_download_start(struct standby *s, const char *path, bool watches, bool is_automatic)
 {
     struct download *d = &s->download;
     ensure(d->stage == DOWNLOAD_IDLE);
     standby_download_deinit(d);
     d->stage = DOWNLOAD_CHECKING;
+    d->is_automatic = is_automatic;
     d->sha = sha256_create();
     d->snapshot.path =
         path != NULL ? mem_strdup(path) : data_dir_path(s->data_dir, DATA_DIR_SOURCE_COPY);
@@ -350,6 +446,11 @@ static void stage_continue(struct standby *s)
 {
     struct download *d = &s->download;
     if (d->stage == DOWNLOAD_CHECKING && d->status_count >= STATUS_ROUNDS * s->endpoints.count) {
+        d->stage = DOWNLOAD_IDENTIFYING;
+        if (!sender_select(s, 0)) {
+            status_fail(s, ERR_NET, "the connection was lost");
+        }
+    } else if (d->stage == DOWNLOAD_IDENTIFYING && d->sender.status_count >= SENDER_ROUNDS) {
         job_start(s, DOWNLOAD_CREATING);
     } else if (d->stage == DOWNLOAD_CREATING) {
         d->stage = DOWNLOAD_RECORDING; /* first, so that a crash loop cannot repeat the snapshot */
@@ -380,8 +481,13 @@ void standby_download_tick(struct standby *s)
         receive_end(s, d->job.err, buf_cstr(&d->job.error));
     } else if (d->stage == DOWNLOAD_RECEIVING && env_mono_ms(s->env) - d->progress_ms >= STALL_MS) {
         receive_end(s, ERR_TIMED_OUT, "the download has made no progress for 60 s");
-    } else if (d->stage <= DOWNLOAD_RECEIVING && d->status.call == NULL) {
+    } else if (d->stage <= DOWNLOAD_RECEIVING && d->stage != DOWNLOAD_IDENTIFYING &&
+               d->status.call == NULL) {
+        /* Not while identifying: two alternating polls could hide a round-robin proxy. */
         status_tick(s);
+    }
+    if (d->stage >= DOWNLOAD_IDENTIFYING && d->stage <= DOWNLOAD_RECEIVING) {
+        sender_tick(s);
     }
     if (d->stage == DOWNLOAD_RECEIVING && d->backlog.path != NULL && d->backlog.call == NULL &&
         env_mono_ms(s->env) >= d->watch_ms) {

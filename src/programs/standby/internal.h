@@ -22,7 +22,9 @@
 
 enum {
     STANDBY_TICK_MS = 250,
-    STANDBY_CALL_MS = 5000,    /* timeout of a unary call, except the reads of poll.c */
+    STANDBY_CALL_MS = 5000, /* timeout of a unary call, except the reads of poll.c */
+    /* A source that waits for our snapshot must be released before its clients' requests time out. */
+    STANDBY_STATUS_MS = 4000,
     STANDBY_CURRENT_MS = 5000, /* it follows if it had the source's revision this recently */
     STANDBY_POLL_MS = 60000,   /* between comparisons of the leases */
     STANDBY_RETRY_MS = 5000,   /* after a comparison has failed */
@@ -174,6 +176,7 @@ struct poll {
 enum download_stage {
     DOWNLOAD_IDLE,
     DOWNLOAD_CHECKING,
+    DOWNLOAD_IDENTIFYING,
     DOWNLOAD_CREATING,
     DOWNLOAD_RECORDING,
     DOWNLOAD_RECEIVING,
@@ -191,11 +194,23 @@ struct download_stream {
     uint64_t written_bytes;
 };
 
+/* The member that sends the snapshot, as Status on the snapshot's connection shows it. */
+struct download_sender {
+    size_t endpoint;
+    uint64_t member_id;
+    bool is_unknown; /* several members respond on that connection */
+    struct source_call status;
+    uint64_t status_count;
+    uint64_t asked_ms, asked_bytes; /* the time and download.bytes at the start of `status` */
+};
+
 struct download {
     enum download_stage stage;
     int err;                            /* the result */
     char failure[STANDBY_REASON_BYTES]; /* or "" */
-    struct client *client; /* has its own connections, so that the streams delay no other call */
+    struct client *client; /* of sender.endpoint only; separate, because the streams delay calls */
+    struct download_sender sender;
+    bool is_automatic;
     struct download_stream snapshot, backlog;
     struct assembler assembler;
     int64_t watch_rev; /* where the next watch starts, not before watch_ms */
@@ -324,9 +339,10 @@ struct replace {
     struct standby_switch to;
     struct buf token, cluster;
     bool may_be_committed;
-    bool wants_force; /* a forced promotion waits for the end of the running one */
-    uint64_t writes;  /* planned: mvcc_counts.copied_writes when the standby had caught up */
-    uint64_t copies;  /* planned: standby.copies when the database was copied */
+    bool is_automatic; /* no command has requested the running reseed */
+    bool wants_force;  /* a forced promotion waits for the end of the running one */
+    uint64_t writes;   /* planned: mvcc_counts.copied_writes when the standby had caught up */
+    uint64_t copies;   /* planned: standby.copies when the database was copied */
 };
 
 struct standby {
@@ -442,6 +458,10 @@ struct client_call *standby_source_start(struct client *client, enum source_meth
 /* Starts a unary call. A malformed response, or one from another cluster, is a failure. */
 void standby_source_request(struct standby *s, struct source_call *c, enum source_method method,
                             const ProtobufCMessage *request);
+/* The same on `client`. A `timeout_ms` of 0 means none. */
+void standby_source_request_on(struct standby *s, struct client *client, uint64_t timeout_ms,
+                               struct source_call *c, enum source_method method,
+                               const ProtobufCMessage *request);
 /* Cancels the call if it runs, and frees its response. */
 void standby_source_request_end(struct source_call *c);
 /* Returns a linearizable Range of one key at `revision` (0: the newest), which returns no data. */
@@ -470,8 +490,9 @@ MUST_USE int standby_seed(struct standby *s, const struct standby_options *o, st
 /* Returns true if --standby-snapshot-interval allows a download without a command. */
 bool standby_download_is_allowed(const struct standby *s);
 /* Starts s->download, which must be idle, into `path` (NULL: DATA_DIR_SOURCE_COPY). With `watches`,
- * it writes the revisions of that time to DATA_DIR_NEW_BACKLOG. A failure removes the files. */
-void standby_download_start(struct standby *s, const char *path, bool watches);
+ * it writes the revisions of that time to DATA_DIR_NEW_BACKLOG. A failure removes the files.
+ * With `is_automatic`, it fails unless the member that would send the snapshot is known. */
+void standby_download_start(struct standby *s, const char *path, bool watches, bool is_automatic);
 /* Removes the files of an idle download. Blocks. */
 void standby_download_remove(const struct standby *s);
 /* Advances the download. */

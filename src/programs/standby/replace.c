@@ -106,7 +106,7 @@ static bool is_drained(struct standby *s)
 
 static void download_enter(struct standby *s)
 {
-    standby_download_start(s, NULL, true);
+    standby_download_start(s, NULL, true, s->replace.is_automatic);
 }
 
 static bool is_downloaded(struct standby *s)
@@ -399,6 +399,7 @@ void standby_replace_tick(struct standby *s)
     } else if (r->cause[0] != '\0' && s->follow.stage != FOLLOW_ENDED &&
                standby_download_is_allowed(s) &&
                s->poll.source_ms > r->stage_ms + (r->has_failed ? RESEED_RETRY_MS : 0)) {
+        r->is_automatic = true;
         standby_replace_start(s, REPLACE_RESEED);
     }
 }

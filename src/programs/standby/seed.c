@@ -138,7 +138,7 @@ static int snapshot_download(struct seed *d, const char *path)
 {
     struct standby *s = d->standby;
     const struct download *download = &s->download;
-    for (standby_download_start(s, path, true); download->stage != DOWNLOAD_IDLE;
+    for (standby_download_start(s, path, true, false); download->stage != DOWNLOAD_IDLE;
          standby_download_tick(s)) {
         d->options->wait.pause(d->options->wait.arg, PAUSE_MS);
         progress_report(d);

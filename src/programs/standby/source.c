@@ -10,8 +10,7 @@
 #include "wire/watch.pb-c.h"
 
 enum { PING_TIMEOUT_MS = 5000, DENIED_PAUSE_MS = 1000, DENIED_PAUSE_MAX_MS = 64000 };
-/* A source that waits for our snapshot must be released before its clients' requests time out. */
-enum { STATUS_MS = 4000, LIST_MS = 30000, HASH_MS = 3600000, ARENA_BYTES = 256 };
+enum { LIST_MS = 30000, HASH_MS = 3600000, ARENA_BYTES = 256 };
 enum { MEMORY_DIVISOR = 8, RESPONSE_BYTES_MIN = 16 << 20 };
 
 /* The lowest key. As a range end, it selects all keys. */
@@ -25,7 +24,7 @@ static const struct {
     [SOURCE_RANGE] = {"/etcdserverpb.KV/Range", STANDBY_CALL_MS,
                       &etcdserverpb__range_response__descriptor},
     [SOURCE_WATCH] = {"/etcdserverpb.Watch/Watch", 0, NULL},
-    [SOURCE_STATUS] = {"/etcdserverpb.Maintenance/Status", STATUS_MS,
+    [SOURCE_STATUS] = {"/etcdserverpb.Maintenance/Status", STANDBY_STATUS_MS,
                        &etcdserverpb__status_response__descriptor},
     [SOURCE_SNAPSHOT] = {"/etcdserverpb.Maintenance/Snapshot", 0, NULL},
     [SOURCE_HASH] = {"/etcdserverpb.Maintenance/HashKV", HASH_MS,
@@ -149,16 +148,23 @@ static void on_request_done(void *call, const struct client_status *status)
 void standby_source_request(struct standby *s, struct source_call *c, enum source_method method,
                             const ProtobufCMessage *request)
 {
+    standby_source_request_on(s, method == SOURCE_HASH ? s->verify.client : s->client,
+                              methods[method].timeout_ms, c, method, request);
+}
+
+void standby_source_request_on(struct standby *s, struct client *client, uint64_t timeout_ms,
+                               struct source_call *c, enum source_method method,
+                               const ProtobufCMessage *request)
+{
     ensure(c->call == NULL);
     standby_source_request_end(c);
     *c = (struct source_call){.standby = s, .method = method};
     arena_init(&c->arena, ARENA_BYTES);
-    c->call =
-        standby_source_start(method == SOURCE_HASH ? s->verify.client : s->client, method, request,
-                             (struct client_call_options){.timeout_ms = methods[method].timeout_ms,
-                                                          .on_message = on_response,
-                                                          .on_done = on_request_done,
-                                                          .arg = c});
+    c->call = standby_source_start(client, method, request,
+                                   (struct client_call_options){.timeout_ms = timeout_ms,
+                                                                .on_message = on_response,
+                                                                .on_done = on_request_done,
+                                                                .arg = c});
 }
 
 void standby_source_request_end(struct source_call *c)

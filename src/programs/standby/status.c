@@ -285,6 +285,7 @@ void standby_status_handle(void *standby, enum service_standby_method method, bo
     } else if (method == SERVICE_STANDBY_PROMOTE) {
         standby_replace_start(s, is_forced ? REPLACE_FORCED : REPLACE_PLANNED);
     } else if (method == SERVICE_STANDBY_RESEED) {
+        s->replace.is_automatic = false;
         standby_replace_start(s, REPLACE_RESEED);
     }
     standby_status_append(s, status, out);

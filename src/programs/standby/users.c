@@ -68,7 +68,7 @@ static void on_status(struct standby *s, const Etcdserverpb__AuthStatusResponse 
         standby_reason(u->copy.problem, "%s",
                        is_same ? "" : "they have changed, and are being copied");
         u->stage = USERS_DOWNLOADING;
-        standby_download_start(s, NULL, false);
+        standby_download_start(s, NULL, false, !u->copy.is_forced);
     }
 }
 
