@@ -78,3 +78,13 @@ tests:
         eval_time: 30m
         exp_samples:
           - {labels: '{alertname="cairnRevocationListOutdated", severity="warning"}', value: 1}
+
+  - name: a client certificate that is due raises the alert of the conditions
+    interval: 1m
+    input_series:
+      - {series: 'cairn_condition{condition="client_certificate_renewal_due", severity="warning"}', values: '1x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="cairnCondition"}', value: 1}

@@ -150,6 +150,23 @@ def test_few_file_descriptors(t):
     expect_condition(s, 'file_descriptors_high')
 
 
+def test_client_certificate_renewal(t):
+    certs = Certs(t).server().cert('client', 'root').cert('api', 'api"server').backdate('api', -355, 10)
+    http = t.server(name='metrics')  # only its address is used
+    s = TlsServer(t, certs, '--listen-metrics-urls', http.url).start()
+
+    def days_left():
+        series = r'cairn_client_certificate_expiry_timestamp_seconds{common_name="api\"server"} '
+        return round((float(http.get('/metrics')[1].split(series)[1].split()[0]) - time.time()) / 86400)
+
+    s.tool('get', 'a', flags=certs.flags('api'))
+    finding, = expect_condition(s, 'client_certificate_renewal_due', http, s.tool)
+    assert r'"api\"server" at 127.0.0.1 expires in 10 days' in finding['what'] and days_left() == 10
+    s.tool('get', 'a', flags=certs.cert('api', 'api"server').flags('api'))
+    expect_cleared(http, 'client_certificate_renewal_due')
+    assert days_left() == 365
+
+
 def test_locked_out_client(t):
     certs = Certs(t).server().cert('client', 'root').cert('api', 'kube-apiserver')
     http = t.server(name='metrics')  # only its address is used

@@ -8,8 +8,10 @@
 #include "tls/conn.h"
 
 #include <openssl/err.h>
+#include <stdio.h>
 
 #include "base/limits.h"
+#include "tls/client_expiry.h"
 #include "tls/internal.h"
 
 enum {
@@ -24,11 +26,12 @@ struct tls_conn {
     struct tls_state *state;
     SSL *ssl; /* created on the first feed, so a silent connection is cheap */
     struct tls_peer *tracked_peer;
-    X509 *rejected;     /* verified, but its name is not allowed; kept for the log */
-    struct slice input; /* unread part of the current feed */
-    struct buf *output; /* where the BIO writes */
-    struct buf peer;    /* remote address, as given */
-    struct buf host;    /* client: the name to verify; server: the remote host */
+    struct tls_client *client; /* server: set if the certificate was verified */
+    X509 *rejected;            /* verified, but its name is not allowed; kept for the log */
+    struct slice input;        /* unread part of the current feed */
+    struct buf *output;        /* where the BIO writes */
+    struct buf peer;           /* remote address, as given */
+    struct buf host;           /* client: the name to verify; server: the remote host */
     struct buf common_name;
     struct buf server_name;
     struct buf error;
@@ -94,6 +97,12 @@ static const char *text_of(const struct buf *b)
     return b->len == 0 ? "" : buf_cstr((struct buf *)(uintptr_t)b);
 }
 
+static int64_t wall_s(const struct tls_conn *t)
+{
+    struct env_clock *clock = tls_context_env(t->context)->clock;
+    return clock->ops->wall_ns(clock) / 1000000000;
+}
+
 /* ---- lifecycle ---- */
 
 struct tls_conn *tls_conn_of(SSL *ssl)
@@ -124,6 +133,9 @@ void tls_conn_destroy(struct tls_conn *t)
 {
     if (t == NULL) {
         return;
+    }
+    if (t->client != NULL) {
+        tls_clients_close(tls_context_clients(t->context), t->client, wall_s(t));
     }
     tls_context_peer_remove(t->context, t->tracked_peer);
     X509_free(t->rejected);
@@ -472,6 +484,16 @@ static int check_resumed(struct tls_conn *t, X509 *leaf)
     return ok ? 0 : fail(t, ERR_ACCESS);
 }
 
+static void client_track(struct tls_conn *t, const X509 *leaf)
+{
+    struct tls_client_cert cert = {.not_before_s = tls_time_seconds(X509_get0_notBefore(leaf)),
+                                   .not_after_s = tls_cert_expiry_s(leaf)};
+    (void)snprintf(cert.name, sizeof(cert.name), "%s", text_of(&t->common_name));
+    (void)snprintf(cert.host, sizeof(cert.host), "%s", text_of(&t->host));
+    ensure(t->client == NULL);
+    t->client = tls_clients_open(tls_context_clients(t->context), &cert, wall_s(t));
+}
+
 static int check_peer(struct tls_conn *t)
 {
     X509 *leaf = SSL_get0_peer_certificate(t->ssl);
@@ -489,6 +511,9 @@ static int check_peer(struct tls_conn *t)
         t->is_verified = true;
         (void)tls_common_name(leaf, &t->common_name);
         t->tracked_peer = tls_context_peer_add(t->context, leaf, SSL_get_peer_cert_chain(t->ssl));
+    }
+    if (err == 0 && t->is_server) {
+        client_track(t, leaf);
     }
     return err;
 }

@@ -9,6 +9,7 @@
 
 #include "base/hash.h"
 #include "base/limits.h"
+#include "tls/client_expiry.h"
 #include "tls/internal.h"
 #include "tls/texts.h"
 
@@ -21,6 +22,7 @@ struct tls_context {
     struct tls_state *state;
     struct list peers;
     size_t peer_count;
+    struct tls_clients *clients;
     /* Only reloads modify these. */
     uint8_t current_digest[SHA256_BYTES];  /* of the files that `state` was built from */
     uint8_t rejected_digest[SHA256_BYTES]; /* of the most recently rejected contents */
@@ -128,6 +130,7 @@ int tls_context_create_from(struct env *env, const struct tls_config *conf,
     c->texts = texts != NULL ? *texts : (struct tls_texts){0};
     config_copy(&c->conf, conf);
     list_init(&c->peers);
+    c->clients = tls_clients_create();
     c->lock = CRYPTO_THREAD_lock_new();
     ensure(c->lock != NULL);
     int err = read_files(c, &files, error);
@@ -160,6 +163,11 @@ int64_t tls_context_cert_expiry_s(struct tls_context *c)
     int64_t end_s = tls_cert_expiry_s(SSL_CTX_get0_certificate(s->ssl));
     tls_state_unref(s);
     return end_s;
+}
+
+struct tls_clients *tls_context_clients(struct tls_context *c)
+{
+    return c->clients;
 }
 
 bool tls_context_verifies(struct tls_context *c)
@@ -216,6 +224,7 @@ void tls_context_unref(struct tls_context *c)
     ensure(list_is_empty(&c->peers)); /* connections hold their context */
     tls_state_unref(c->state);
     CRYPTO_THREAD_lock_free(c->lock);
+    tls_clients_destroy(c->clients);
     config_free(&c->conf);
     buf_deinit(&c->reload_error);
     mem_free(c);

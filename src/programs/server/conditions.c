@@ -3,6 +3,7 @@
  * Collects the active conditions (health/conditions.def) that only the process knows: TLS files,
  * memory, recent symptoms, the audit log and the standby. It runs on the main thread for every probe, so it only reads state.
  */
+#include "base/gocompat.h"
 #include "core/db_access.h"
 #include "os/symptoms.h"
 #include "server/internal.h"
@@ -59,6 +60,38 @@ static void collect_expiry(const struct certificate_role *role, int64_t now_s,
             buf_deinit(&when);
         }
     }
+}
+
+void server_client_certificates(const struct server *s, struct tls_client_report *out)
+{
+    const struct server_tls *tls = s->config.tls;
+    out->count = 0;
+    if (tls != NULL && tls->client_source.context != NULL) {
+        tls_clients_report(tls_context_clients(tls->client_source.context), wall_s(s), out);
+    }
+}
+
+static void collect_client_expiry(const struct server *s, struct condition_set *set)
+{
+    enum { NAMED_MAX = 3 };
+    struct tls_client_report clients;
+    struct buf text = BUF_INIT;
+    server_client_certificates(s, &clients);
+    for (size_t i = 0; i < clients.count && clients.certs[i].is_due; i++) {
+        const struct tls_client_cert *cert = &clients.certs[i];
+        if (i == NAMED_MAX) {
+            buf_append_cstr(&text, ", and others");
+            break;
+        }
+        buf_append_cstr(&text, i > 0 ? ", " : "");
+        gocompat_quote(&text, slice_cstr(cert->name));
+        buf_printf(&text, " at %s ", cert->host);
+        condition_expiry_text(&text, (double)(cert->not_after_s - wall_s(s)));
+    }
+    if (text.len > 0) {
+        condition_raise(set, CONDITION_CLIENT_CERTIFICATE_RENEWAL_DUE, "%s", buf_cstr(&text));
+    }
+    buf_deinit(&text);
 }
 
 /* A condition is active while its window has at least this many events, of this total duration. */
@@ -129,6 +162,7 @@ void server_conditions(void *arg, struct condition_set *set)
     for (size_t i = 0; i < ARRAY_LEN(roles); i++) {
         collect_expiry(&roles[i], wall_s(s), set);
     }
+    collect_client_expiry(s, set);
     collect_symptoms(s, set);
     collect_tls(s, set);
     if (s->config.tls != NULL && s->config.tls->pki != NULL) {

@@ -6,6 +6,7 @@
 #define SERVER_INTERNAL_H
 
 #include "certificates/expiry_metrics.h"
+#include "tls/client_expiry.h"
 #include "grpc/server.h"
 #include "backup/repository/types.h"
 #include "base/url.h"
@@ -125,6 +126,8 @@ enum { SERVER_CERTIFICATE_ROLES = SERVER_TLS_CONTEXTS + 1 };
 /* Lists the TLS contexts of the process. */
 void server_certificate_roles(const struct server *s,
                               struct certificate_role roles[SERVER_CERTIFICATE_ROLES]);
+/* Reports the certificates of recent clients of the client and metrics ports. */
+void server_client_certificates(const struct server *s, struct tls_client_report *out);
 /* Implements service_options.append_health. */
 void server_health_append(void *arg, struct grpc_call *call, struct buf *out);
 

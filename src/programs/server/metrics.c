@@ -422,6 +422,15 @@ static void collect_certificates(const struct server *s, struct metrics *m)
     struct certificate_role roles[SERVER_CERTIFICATE_ROLES];
     server_certificate_roles(s, roles);
     certificate_metrics_collect(m, roles, ARRAY_LEN(roles));
+
+    struct tls_client_report clients;
+    server_client_certificates(s, &clients);
+    metrics_mark_stale(m, METRIC_CLIENT_CERTIFICATE_EXPIRY_TIMESTAMP_SECONDS);
+    for (size_t i = 0; i < clients.count; i++) {
+        const char *labels[] = {clients.certs[i].name};
+        metric_set(metrics_with(m, METRIC_CLIENT_CERTIFICATE_EXPIRY_TIMESTAMP_SECONDS, labels),
+                   (double)clients.certs[i].not_after_s);
+    }
 }
 
 static void collect(void *arg, struct metrics *m)
