@@ -65,7 +65,9 @@ bool auth_client_result_is_valid(const struct run *r, const struct run_auth_clie
         struct auth_model_identity identity;
         if (is_possible(r, q, s->index, hi)) {
             int result = auth_state_identify(s, a->token.info, &identity);
-            result = result == 0 ? q->authorize(q->arg, s, identity) : result;
+            if (result == 0) {
+                result = q->authorize(q->arg, s, identity);
+            }
             if (result == err) {
                 return true;
             }

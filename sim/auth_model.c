@@ -377,9 +377,14 @@ int auth_model_change(struct auth_model *a, raft_index index, uint32_t which, st
     struct auth_state *s = state_push(a);
     s->index = index;
     s->revision++;
-    int err = which == WIRE_INTERNAL_AUTH_ENABLE    ? enable(s)
-              : which == WIRE_INTERNAL_AUTH_DISABLE ? disable(s)
-                                                    : change(a, s, which, f);
+    int err;
+    if (which == WIRE_INTERNAL_AUTH_ENABLE) {
+        err = enable(s);
+    } else if (which == WIRE_INTERNAL_AUTH_DISABLE) {
+        err = disable(s);
+    } else {
+        err = change(a, s, which, f);
+    }
     bool is_same = s->revision == before->revision && s->is_enabled == before->is_enabled;
     if (err != 0 || is_same) {
         mem_free(a->states[--a->state_count]);

@@ -33,25 +33,34 @@ static int check_put(const struct authz *p, const struct wire_put_req *req)
     if (err == 0 && req->lease != 0) {
         err = authz_lease(p, req->lease);
     }
-    return err != 0 || !req->prev_kv ? err : check_range(p, AUTH_MODEL_READ, req->key, SLICE_NULL);
+    if (err != 0 || !req->prev_kv) {
+        return err;
+    }
+    return check_range(p, AUTH_MODEL_READ, req->key, SLICE_NULL);
 }
 
 static int check_delete(const struct authz *p, const struct wire_delete_req *req)
 {
     int err = check_range(p, AUTH_MODEL_WRITE, req->key, req->range_end);
-    return err != 0 || !req->prev_kv ? err
-                                     : check_range(p, AUTH_MODEL_READ, req->key, req->range_end);
+    if (err != 0 || !req->prev_kv) {
+        return err;
+    }
+    return check_range(p, AUTH_MODEL_READ, req->key, req->range_end);
 }
 
 static int check_ops(const struct authz *p, const struct wire_op *op, size_t count)
 {
     int err = 0;
     for (size_t i = 0; err == 0 && i < count; i++) {
-        err = op[i].kind == WIRE_OP_PUT   ? check_put(p, &op[i].put)
-              : op[i].kind == WIRE_OP_TXN ? authz_txn(p, op[i].txn)
-              : op[i].kind == WIRE_OP_DELETE
-                  ? check_delete(p, &op[i].del)
-                  : check_range(p, AUTH_MODEL_READ, op[i].range.key, op[i].range.range_end);
+        if (op[i].kind == WIRE_OP_PUT) {
+            err = check_put(p, &op[i].put);
+        } else if (op[i].kind == WIRE_OP_TXN) {
+            err = authz_txn(p, op[i].txn);
+        } else if (op[i].kind == WIRE_OP_DELETE) {
+            err = check_delete(p, &op[i].del);
+        } else {
+            err = check_range(p, AUTH_MODEL_READ, op[i].range.key, op[i].range.range_end);
+        }
     }
     return err;
 }
@@ -62,8 +71,14 @@ int authz_txn(const struct authz *p, const struct wire_txn_req *txn)
     for (size_t i = 0; err == 0 && i < txn->compare_count; i++) {
         err = check_range(p, AUTH_MODEL_READ, txn->compares[i].key, txn->compares[i].range_end);
     }
-    err = err != 0 ? err : check_ops(p, txn->success, txn->success_count);
-    return err != 0 ? err : check_ops(p, txn->failure, txn->failure_count);
+    if (err != 0) {
+        return err;
+    }
+    err = check_ops(p, txn->success, txn->success_count);
+    if (err != 0) {
+        return err;
+    }
+    return check_ops(p, txn->failure, txn->failure_count);
 }
 
 static int64_t first_number(struct slice body)

@@ -234,7 +234,9 @@ static struct backup_timeline_info own_timeline_end(struct checker *e)
     }
     /* A new timeline starts where a compaction has removed the proof that the head belongs to this
      * cluster. It is a child of the old one or, right after a restore, its sibling. */
-    err = err != 0 ? err : backup_timeline_choose(lineage, own_count, 0, &chosen, &error);
+    if (err == 0) {
+        err = backup_timeline_choose(lineage, own_count, 0, &chosen, &error);
+    }
     own = err == 0 ? lineage[chosen] : own;
     if (own.revision != model_rev(r->model)) {
         run_fail(r, "B8: `latest` is the cluster's current revision, not %" PRId64 ": %s",

@@ -335,14 +335,17 @@ int sim_fail(struct sim_disk *d, int err, const char *text)
 
 static int fail(struct sim_disk *d, int err)
 {
-    return sim_fail(d, err,
-                    err == ERR_NOT_FOUND   ? "No such file or directory"
-                    : err == ERR_EXISTS    ? "File exists"
-                    : err == ERR_NOT_DIR   ? "Not a directory"
-                    : err == ERR_NOT_EMPTY ? "Directory not empty"
-                    : err == ERR_INVALID   ? "Is a directory"
-                    : err == ERR_NO_SPACE  ? "No space left on device"
-                                           : err_text(err));
+    const char *text;
+    switch (err) {
+    case ERR_NOT_FOUND: text = "No such file or directory"; break;
+    case ERR_EXISTS: text = "File exists"; break;
+    case ERR_NOT_DIR: text = "Not a directory"; break;
+    case ERR_NOT_EMPTY: text = "Directory not empty"; break;
+    case ERR_INVALID: text = "Is a directory"; break;
+    case ERR_NO_SPACE: text = "No space left on device"; break;
+    default: text = err_text(err);
+    }
+    return sim_fail(d, err, text);
 }
 
 /* Links `name` to `id` in the current entries. The caller records the pending change. */
@@ -395,7 +398,10 @@ static int open_existing(struct sim_disk *d, const char *path, unsigned flags, i
         return 0;
     }
     int err = sim_op_begin(d, SIM_OP_CREATE, id, path, NULL, 0, 0);
-    return err != 0 ? err : sim_file_resize(d, sim_inode(d, id), 0);
+    if (err != 0) {
+        return err;
+    }
+    return sim_file_resize(d, sim_inode(d, id), 0);
 }
 
 static int disk_open(struct env_disk *ed, const char *path, unsigned flags, uint32_t mode,
@@ -720,7 +726,10 @@ static int tree_copy(const struct tree_copy *c)
         return file_copy(c, st.mode, st.size);
     }
     err = env_mkdir_all(c->dst, c->to, st.mode);
-    return err != 0 ? err : c->src->ops->list(c->src, c->from, child_copy, (void *)(uintptr_t)c);
+    if (err != 0) {
+        return err;
+    }
+    return c->src->ops->list(c->src, c->from, child_copy, (void *)(uintptr_t)c);
 }
 
 int sim_disk_import(struct sim_disk *d, const char *to, struct env_disk *src, const char *from)

@@ -132,10 +132,13 @@ static int check_faults(struct sim_disk *d, enum sim_op_kind kind, const char *p
     if (err == 0) {
         return 0;
     }
-    return sim_fail(d, err,
-                    err == ERR_NO_SPACE ? "No space left on device"
-                    : err == ERR_IO     ? "Input/output error"
-                                        : err_text(err));
+    const char *text = err_text(err);
+    if (err == ERR_NO_SPACE) {
+        text = "No space left on device";
+    } else if (err == ERR_IO) {
+        text = "Input/output error";
+    }
+    return sim_fail(d, err, text);
 }
 
 static struct fault *fault_add(struct sim_disk *d)

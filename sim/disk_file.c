@@ -119,11 +119,18 @@ static void keep_torn(struct crash_params *f, struct blob *result, const struct 
     /* At least one sector is kept and one is lost. */
     uint64_t edge = 1 + prng_below(f->prng, count - 1);
     for (uint64_t i = 0; i < count; i++) {
-        bool is_kept = shape == TEAR_PREFIX   ? i < edge
-                       : shape == TEAR_SUFFIX ? i >= edge
-                       : i == edge            ? true
-                       : i == edge - 1        ? false
-                                              : prng_chance(f->prng, 1, 2) != 0;
+        bool is_kept;
+        if (shape == TEAR_PREFIX) {
+            is_kept = i < edge;
+        } else if (shape == TEAR_SUFFIX) {
+            is_kept = i >= edge;
+        } else if (i == edge) {
+            is_kept = true;
+        } else if (i == edge - 1) {
+            is_kept = false;
+        } else {
+            is_kept = prng_chance(f->prng, 1, 2) != 0;
+        }
         if (is_kept) {
             uint64_t off = first + i * SIM_SECTOR_BYTES;
             copy_range(result, seen, off, off + SIM_SECTOR_BYTES);
@@ -356,7 +363,10 @@ static int file_truncate(struct env_file *f, uint64_t size)
 {
     struct sim_file *sf = file_of(f);
     int err = begin_change(sf, SIM_OP_TRUNCATE, 0, size);
-    return err != 0 ? err : sim_file_resize(sf->disk, sim_inode(sf->disk, sf->inode), size);
+    if (err != 0) {
+        return err;
+    }
+    return sim_file_resize(sf->disk, sim_inode(sf->disk, sf->inode), size);
 }
 
 static int file_preallocate(struct env_file *f, uint64_t size)
@@ -423,9 +433,13 @@ static int file_lock(struct env_file *f, enum env_lock kind)
         return err;
     }
     struct inode *n = sim_inode(sf->disk, sf->inode);
-    err = kind == ENV_LOCK_OFD        ? lock_ofd(sf, n)
-          : kind == ENV_LOCK_FLOCK_EX ? lock_flock_ex(sf, n)
-                                      : lock_flock_sh(sf, n);
+    if (kind == ENV_LOCK_OFD) {
+        err = lock_ofd(sf, n);
+    } else if (kind == ENV_LOCK_FLOCK_EX) {
+        err = lock_flock_ex(sf, n);
+    } else {
+        err = lock_flock_sh(sf, n);
+    }
     return err == 0 ? 0 : sim_fail(sf->disk, err, "Resource temporarily unavailable");
 }
 

@@ -139,9 +139,11 @@ void failover_tick(struct run *r)
     }
     if (r->o.is_single_fault) {
         uint64_t now = sim_now_ns(r->sim);
-        f->healthy_since_ns = !is_healthy(r)             ? 0
-                              : f->healthy_since_ns == 0 ? now
-                                                         : f->healthy_since_ns;
+        if (!is_healthy(r)) {
+            f->healthy_since_ns = 0;
+        } else if (f->healthy_since_ns == 0) {
+            f->healthy_since_ns = now;
+        }
         check_failover_time(r);
     }
     if (f->term != 0 && leader != NULL && core_term(slot_core(leader)) != f->term) {

@@ -181,7 +181,9 @@ static int open_standby(void *process, bool has_data, struct buf *error)
                                       .has_data = has_data,
                                       .on_status = on_status};
     int err = standby_switch_finish(&dirs, &has_switched, error);
-    err = err != 0 ? err : standby_open(&o, &p->config.node, &p->standby, error);
+    if (err == 0) {
+        err = standby_open(&o, &p->config.node, &p->standby, error);
+    }
     strv_deinit(&endpoints);
     return err;
 }

@@ -230,10 +230,14 @@ static void sink(void *arg, const struct log_line *line)
 
 static bool flag_parse(struct args *a, const char *flag)
 {
-    bool *to = strcmp(flag, "--log") == 0       ? &a->is_logging
-               : strcmp(flag, "--verbose") == 0 ? &a->is_verbose
-               : strcmp(flag, "--twice") == 0   ? &a->is_twice
-                                                : NULL;
+    bool *to = NULL;
+    if (strcmp(flag, "--log") == 0) {
+        to = &a->is_logging;
+    } else if (strcmp(flag, "--verbose") == 0) {
+        to = &a->is_verbose;
+    } else if (strcmp(flag, "--twice") == 0) {
+        to = &a->is_twice;
+    }
     if (to != NULL) {
         *to = true;
     }

@@ -58,10 +58,16 @@ static enum change_kind change_draw(struct run *r)
     unsigned sum = 0, at = 0;
     /* the next step toward enabling authentication */
     if (!s->is_enabled && run_chance(r, 30)) {
-        return !s->users[0].exists                 ? USER_ADD
-               : (s->users[0].roles & 1) == 0      ? ROLE_GRANT
-               : s->revision >= ENABLE_AT_REVISION ? ENABLE
-                                                   : PERM_GRANT;
+        if (!s->users[0].exists) {
+            return USER_ADD;
+        }
+        if ((s->users[0].roles & 1) == 0) {
+            return ROLE_GRANT;
+        }
+        if (s->revision >= ENABLE_AT_REVISION) {
+            return ENABLE;
+        }
+        return PERM_GRANT;
     }
     for (int i = 0; i < CHANGE_COUNT; i++) {
         sum += changes[i].weight;
@@ -339,7 +345,10 @@ static int authorize_proposal(void *arg, const struct auth_state *s,
     arena_init(&scratch, 0);
     int err = authz_request(&p, &scratch, &req);
     arena_deinit(&scratch);
-    return err != 0 ? err : auth_state_check_authenticated(s, identity);
+    if (err != 0) {
+        return err;
+    }
+    return auth_state_check_authenticated(s, identity);
 }
 
 /* A proposal may be rejected without an entry only in a state that is at least as new as the

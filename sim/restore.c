@@ -132,7 +132,9 @@ static void restore_snapshot_of(struct run_slot *s)
         .is_mark_compacted = r->bump > 0,
     };
     int err = write_snapshot_file(conf.disk, buf_slice(&r->snapshot));
-    err = err != 0 ? err : restore_snapshot(&conf, &reason);
+    if (err == 0) {
+        err = restore_snapshot(&conf, &reason);
+    }
     if (err != 0) {
         run_fail(r, "cannot restore the snapshot: %s", buf_cstr(&reason));
     }

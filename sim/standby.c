@@ -131,9 +131,12 @@ static void write_one(struct site_run *r)
     struct buf body = BUF_INIT;
     uint64_t kind = r->is_plain ? 0 : site_draw(r, 0, 59);
     struct site *m = kind == 1 && !r->was_promoted ? &r->standby : &r->source;
-    uint32_t which = kind < 54   ? WIRE_INTERNAL_TXN
-                     : kind < 59 ? WIRE_INTERNAL_LEASE_GRANT
-                                 : WIRE_INTERNAL_COMPACTION;
+    uint32_t which = WIRE_INTERNAL_COMPACTION;
+    if (kind < 54) {
+        which = WIRE_INTERNAL_TXN;
+    } else if (kind < 59) {
+        which = WIRE_INTERNAL_LEASE_GRANT;
+    }
     if (which == WIRE_INTERNAL_TXN) {
         txn_encode(r, &body);
     } else if (which == WIRE_INTERNAL_LEASE_GRANT) {

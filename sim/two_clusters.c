@@ -474,9 +474,13 @@ static int command_run(const struct startup_options *settings, struct buf *error
     struct manual_restore_options o = m->options;
     o.member = *settings;
     o.member.on_status = on_output;
-    return m->verb == RESTORE  ? manual_restore_run(&o, error)
-           : m->verb == CANCEL ? manual_restore_cancel(&o, error)
-                               : manual_restore_rejoin(&o, m->rejoin_id, error);
+    if (m->verb == RESTORE) {
+        return manual_restore_run(&o, error);
+    }
+    if (m->verb == CANCEL) {
+        return manual_restore_cancel(&o, error);
+    }
+    return manual_restore_rejoin(&o, m->rejoin_id, error);
 }
 
 /* Sources 0 and 1 lack the newest key. A short wait stands for Ctrl-C. */

@@ -149,6 +149,21 @@ def check_error_parameters(files):
             for n, line in enumerate((ROOT / p).read_text().splitlines(), 1) if OLD_ERROR_FORMS.search(line)]
 
 
+# `err != 0 ? err : f()` and `err == 0 ? f() : err`
+ERROR_CHAIN = re.compile(r'\b(err|rc) != 0(\s+\|\|[^?;{}]*)?\s+\?\s+\1\s+:\s+[\w>.-]+\('
+                         r'|\b(err|rc) == 0(\s+&&[^?;{}]*)?\s+\?\s+[\w>.-]+\([^;?{}]*\)\s+:\s+\3\s*[;,)]')
+
+
+def check_error_chains(files):
+    bad = []
+    for path in files:
+        text = (ROOT / path).read_text()
+        for match in ERROR_CHAIN.finditer(text):
+            line = text.count('\n', 0, match.start()) + 1
+            bad.append(f'{path}:{line}: calls are chained with `?:`: return early, or go to the cleanup (docs/style.md)')
+    return bad
+
+
 def check_headers(files):
     return [f'{p}: first line has no SPDX' for p in files
             if 'SPDX-License-Identifier' not in (ROOT / p).open().readline()]
@@ -220,6 +235,7 @@ def main():
     files = tracked('src/*.[ch]', 'sim/*.[ch]', 'test/*.[ch]')
     bad = check_format(files) + check_lengths(files) + check_readmes() + check_tests() + check_mutants()
     bad += check_c_tests(files) + check_python_tests(tracked('*.py')) + check_error_parameters(files)
+    bad += check_error_chains(files)
     bad += check_headers([f for f in files if f.startswith(('src', 'sim'))])
     bad += check_python(args.build, tracked('*.py')) + check_test_imports(tracked('*.py'))
     for tool in ['layers', 'references', 'unused']:

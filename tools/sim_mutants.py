@@ -299,7 +299,7 @@ MUTANTS = [
     ('restore-unsynced', 'a restored directory is not durable when the tool reports success', 'restored',
      [('src/member/backup/restore/target_dir.c', 'err = env_sync_parent(p->disk, p->db_path);', 'err = 0;')]),
     ('repair-unlogged', "another member's database is installed without a snapshot record in the WAL", 'database-lost',
-     [('src/member/integrity/corrupt_db_replace.c', 'return err != 0 ? err : wal_append_snapshot(l->wal, &m->snapshot->meta);', 'return err;')]),
+     [('src/member/integrity/corrupt_db_replace.c', 'return wal_append_snapshot(l->wal, &m->snapshot->meta);', 'return err;')]),
     ('repair-forgets-vote', 'a resync overwrites the vote that was cast', 'database-lost',
      [('src/member/integrity/corrupt_db_replace.c', 'm->term == old->term && old->vote == 0', 'm->term == old->term')]),
     ('restored-once', "past bug 17: a meta page of a restored file still references the old cluster's data", 'utl/utl',

@@ -111,7 +111,10 @@ static int prepare(void *arg, struct env_disk *disk)
     cf_start_all(&c->f);
     int err = put_some(c, 4);
     cf_run(&c->f, 500);
-    return err == 0 ? make_follower_lag(c) : err;
+    if (err != 0) {
+        return err;
+    }
+    return make_follower_lag(c);
 }
 
 static bool has_caught_up(struct cluster_fixture *f)
@@ -144,9 +147,16 @@ static int workload(void *arg, struct env_disk *disk)
     for (unsigned i = 1; err == 0 && i < rounds; i++) {
         err = make_follower_lag(c);
         cf_run(&c->f, 31000); /* the log is not compacted before then */
-        err = err == 0 ? make_follower_lag(c) : err;
-        err = err == 0 ? receive(c) : err;
+        if (err != 0) {
+            goto out;
+        }
+        err = make_follower_lag(c);
+        if (err != 0) {
+            goto out;
+        }
+        err = receive(c);
     }
+out:
     if (c->f.members[0].driver != NULL) {
         cf_stop(&c->f, 0);
     }
@@ -156,7 +166,10 @@ static int workload(void *arg, struct env_disk *disk)
     }
     cf_deinit(&c->f);
     c->is_open = false;
-    return err == 0 ? disk->ops->mkdir(disk, "end", 0700) : err;
+    if (err != 0) {
+        return err;
+    }
+    return disk->ops->mkdir(disk, "end", 0700);
 }
 
 static int start(struct cluster_fixture *f, unsigned i, struct buf *out)
@@ -194,7 +207,10 @@ static int start_and_compare_offline_view(struct cluster_fixture *f, struct buf 
     struct raft_entry_id last = s.last;
     raft_index committed = s.committed;
     offline_member_close(&s);
-    err = err != 0 ? err : start(f, 0, out);
+    if (err != 0) {
+        return err;
+    }
+    err = start(f, 0, out);
     if (err != 0) {
         return err;
     }
@@ -231,7 +247,10 @@ static int check_cluster(const struct ctx *c, struct cluster_fixture *f, struct 
     if (err == 0) {
         err = cf_equal(f, out);
     }
-    return err == 0 ? has_all_keys(f, c->acked, out) : err;
+    if (err != 0) {
+        return err;
+    }
+    return has_all_keys(f, c->acked, out);
 }
 
 static int check(void *arg, struct env_disk *disk, struct buf *out)

@@ -407,7 +407,10 @@ static int uncached_pages(struct model *md, struct member_fixture *m)
         err = mf_get(m, key_of(key, i), 0, &out);
     }
     buf_deinit(&out);
-    return err == 0 ? puts_of(md, m, 6, 12, 2000) : err;
+    if (err != 0) {
+        return err;
+    }
+    return puts_of(md, m, 6, 12, 2000);
 }
 
 static int hashes(struct model *md, struct member_fixture *m)
@@ -515,7 +518,10 @@ static int run(void *ctx, struct env_disk *disk)
     member_fixture_deinit(&m);
     /* Not every failed write is fatal (a segment can be preallocated later), so probe whether the
      * power was cut. */
-    return err == 0 ? disk->ops->mkdir(disk, "end", 0700) : err;
+    if (err != 0) {
+        return err;
+    }
+    return disk->ops->mkdir(disk, "end", 0700);
 }
 
 static int start_and_verify(const struct ctx *c, struct member_fixture *m, struct buf *out)
@@ -526,7 +532,10 @@ static int start_and_verify(const struct ctx *c, struct member_fixture *m, struc
         return err;
     }
     err = model_check(&c->md, m, out);
-    return err == 0 ? mf_verify(m, out) : err;
+    if (err != 0) {
+        return err;
+    }
+    return mf_verify(m, out);
 }
 
 /* The member must start with the right state, accept a write and still have it after a restart. */

@@ -33,10 +33,20 @@ static void snapshot_make(void)
     struct member_fixture m;
     member_fixture_init(&m, sim_disk_env(disk));
     int err = mf_start(&m);
-    err = err == 0 ? mf_put(&m, "key", "value") : err;
+    if (err != 0) {
+        goto out;
+    }
+    err = mf_put(&m, "key", "value");
     /* NOSPACE alarm of a member of the lost cluster */
-    err = err == 0 ? mf_alarm(&m, 1, 77, 1) : err;
-    err = err == 0 ? mf_stop(&m) : err;
+    if (err != 0) {
+        goto out;
+    }
+    err = mf_alarm(&m, 1, 77, 1);
+    if (err != 0) {
+        goto out;
+    }
+    err = mf_stop(&m);
+out:
     ensure(err == 0);
     member_fixture_deinit(&m);
     err = env_read_file(sim_disk_env(disk), "d/member/snap/db", FILE_BYTES_MAX, &snapshot);
@@ -63,8 +73,14 @@ static int prepare(void *ctx, struct env_disk *disk)
     (void)ctx;
     int err = env_write_file(disk, SNAPSHOT, buf_slice(&snapshot), 0600);
     if (has_volumes) {
-        err = err == 0 ? env_mkdir_all(disk, "d/lost+found", 0700) : err;
-        err = err == 0 ? env_mkdir_all(disk, "d/member/wal/lost+found", 0700) : err;
+        if (err != 0) {
+            return err;
+        }
+        err = env_mkdir_all(disk, "d/lost+found", 0700);
+        if (err != 0) {
+            return err;
+        }
+        err = env_mkdir_all(disk, "d/member/wal/lost+found", 0700);
     }
     return err;
 }
@@ -203,8 +219,15 @@ static int put_alarm(struct env_disk *disk)
     }
     schema_alarm_encode(&key, (struct schema_alarm){77, SCHEMA_ALARM_NOSPACE});
     err = bolt_tx_begin(db, true, &tx);
-    err = err == 0 ? schema_tx_put(tx, SCHEMA_ALARM, buf_slice(&key), SLICE_NULL) : err;
-    err = err == 0 ? bolt_tx_commit(tx) : err;
+    if (err != 0) {
+        goto out;
+    }
+    err = schema_tx_put(tx, SCHEMA_ALARM, buf_slice(&key), SLICE_NULL);
+    if (err != 0) {
+        goto out;
+    }
+    err = bolt_tx_commit(tx);
+out:
     buf_deinit(&key);
     bolt_db_close(db);
     return err;
@@ -216,19 +239,39 @@ static int alarms(void)
     struct member_fixture m;
     struct buf text = BUF_INIT;
     int err = prepare(NULL, sim_disk_env(disk));
-    err = err == 0 ? restore(sim_disk_env(disk), &text) : err;
-    err = err == 0 ? put_alarm(sim_disk_env(disk)) : err;
+    if (err == 0) {
+        err = restore(sim_disk_env(disk), &text);
+    }
+    if (err == 0) {
+        err = put_alarm(sim_disk_env(disk));
+    }
     member_fixture_init(&m, sim_disk_env(disk));
-    err = err == 0 ? mf_start(&m) : err;
-    err = err == 0 ? check_content(&m, &text) : err;
+    if (err != 0) {
+        goto out;
+    }
+    err = mf_start(&m);
+    if (err != 0) {
+        goto out;
+    }
+    err = check_content(&m, &text);
     /* An alarm raised in the restored cluster must survive a restart. */
-    err = err == 0 ? mf_alarm(&m, 1, 78, SCHEMA_ALARM_NOSPACE) : err;
-    err = err == 0 ? mf_stop(&m) : err;
-    err = err == 0 ? mf_start(&m) : err;
+    if (err != 0) {
+        goto out;
+    }
+    err = mf_alarm(&m, 1, 78, SCHEMA_ALARM_NOSPACE);
+    if (err != 0) {
+        goto out;
+    }
+    err = mf_stop(&m);
+    if (err != 0) {
+        goto out;
+    }
+    err = mf_start(&m);
     if (err == 0 && mf_put(&m, "key", "third") == 0) {
         buf_append_cstr(&text, "an alarm of this cluster was disarmed");
         err = ERR_INVALID;
     }
+out:
     printf("%s alarms %s\n", err == 0 ? "ok" : "FAILED", buf_cstr(&text));
     member_fixture_deinit(&m);
     buf_deinit(&text);

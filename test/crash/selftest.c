@@ -78,7 +78,10 @@ static int open_log(struct env_disk *d, const char *path, struct env_file **out)
 static int rewrite_rename(struct env_disk *d)
 {
     int err = d->ops->rename(d, "log.tmp", "log");
-    return err != 0 ? err : d->ops->sync_dir(d, ".");
+    if (err != 0) {
+        return err;
+    }
+    return d->ops->sync_dir(d, ".");
 }
 
 /* Replaces the log with a new file that has the first `count` records. */

@@ -27,8 +27,15 @@ static void database_make(void)
     struct member_fixture m;
     member_fixture_init(&m, sim_disk_env(disk));
     int err = mf_start(&m);
-    err = err == 0 ? mf_put(&m, "key", "value") : err;
-    err = err == 0 ? mf_stop(&m) : err;
+    if (err != 0) {
+        goto out;
+    }
+    err = mf_put(&m, "key", "value");
+    if (err != 0) {
+        goto out;
+    }
+    err = mf_stop(&m);
+out:
     ensure(err == 0);
     member_fixture_deinit(&m);
     err = env_read_file(sim_disk_env(disk), "d/member/snap/db", FILE_BYTES_MAX, &database);
@@ -68,8 +75,15 @@ static int stage(const struct restore_staging *b, struct buf *error)
     }
     conf.file = file;
     err = env_write_file(b->disk, file, buf_slice(&database), 0600);
-    err = err == 0 ? restore_staging_build(b, &conf, error) : err;
-    err = err == 0 ? restore_staging_write_plan(b, SLICE_LIT("plan"), error) : err;
+    if (err != 0) {
+        goto out;
+    }
+    err = restore_staging_build(b, &conf, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = restore_staging_write_plan(b, SLICE_LIT("plan"), error);
+out:
     mem_free(file);
     return err;
 }
@@ -86,7 +100,9 @@ static int workload(void *arg, struct env_disk *disk)
     const struct restore_staging b = staging_of(disk);
     int err = stage(&b, &reason);
     c->is_plan_published = err == 0;
-    err = err == 0 ? restore_staging_install(&b, &reason) : err;
+    if (err == 0) {
+        err = restore_staging_install(&b, &reason);
+    }
     c->is_member = err == 0;
     buf_deinit(&reason);
     return err;
@@ -107,7 +123,9 @@ static int restart(const struct ctx *c, struct env_disk *disk, struct buf *out)
         err = ERR_CORRUPT;
     } else {
         err = is_staged ? 0 : stage(&b, out);
-        err = err == 0 ? restore_staging_install(&b, out) : err;
+        if (err == 0) {
+            err = restore_staging_install(&b, out);
+        }
     }
     if (is_staged && !slice_equal_cstr(buf_slice(&plan), "plan")) {
         buf_append_cstr(out, "the plan is incomplete");
@@ -136,7 +154,9 @@ static int check(void *arg, struct env_disk *disk, struct buf *out)
     member_fixture_init(&m, disk);
     m.config.wal_dir = wal_dir;
     err = mf_start(&m);
-    err = err == 0 ? mf_get(&m, "key", 0, &value) : err;
+    if (err == 0) {
+        err = mf_get(&m, "key", 0, &value);
+    }
     if (err != 0 || !slice_equal_cstr(buf_slice(&value), "value")) {
         buf_printf(out, "the restored member fails: %s %s", err_text(err), m.text);
         err = ERR_CORRUPT;

@@ -39,9 +39,21 @@ static int member_create(struct env_disk *disk, bool is_newer)
     struct member_fixture m;
     member_fixture_init(&m, disk);
     int err = mf_start(&m);
-    err = err == 0 ? mf_put(&m, "key", "old") : err;
-    err = err == 0 && is_newer ? mf_put(&m, "key", "new") : err;
-    err = err == 0 ? mf_stop(&m) : err;
+    if (err != 0) {
+        goto out;
+    }
+    err = mf_put(&m, "key", "old");
+    if (err != 0) {
+        goto out;
+    }
+    if (is_newer) {
+        err = mf_put(&m, "key", "new");
+    }
+    if (err != 0) {
+        goto out;
+    }
+    err = mf_stop(&m);
+out:
     member_fixture_deinit(&m);
     return err;
 }
@@ -50,7 +62,10 @@ static int prepare(void *ctx, struct env_disk *disk)
 {
     (void)ctx;
     int err = member_create(disk, false);
-    return err != 0 ? err : standby_state_save(disk, "d", &(struct standby_state){.cluster_id = 1});
+    if (err != 0) {
+        return err;
+    }
+    return standby_state_save(disk, "d", &(struct standby_state){.cluster_id = 1});
 }
 
 static int build(struct standby_switch *w, struct buf *error)
@@ -59,7 +74,10 @@ static int build(struct standby_switch *w, struct buf *error)
     if (is_reseed) {
         w->conf.file = "d/member/snap/tmp.source";
         int err = env_write_file(disk, w->conf.file, buf_slice(&snapshot), 0600);
-        return err != 0 ? err : standby_switch_build(w, error);
+        if (err != 0) {
+            return err;
+        }
+        return standby_switch_build(w, error);
     }
     w->state.last_rev = OLD_REV;
     w->state.start_rev = is_forced ? START_REV : 0;
@@ -85,9 +103,13 @@ static int workload(void *arg, struct env_disk *disk)
     w.conf.initial_advertise_peer_urls = "http://127.0.0.1:2380";
     int err = build(&w, &error);
     c->is_commit_started = err == 0;
-    err = err != 0 ? err : standby_switch_commit(&w, &error);
+    if (err == 0) {
+        err = standby_switch_commit(&w, &error);
+    }
     c->is_committed = err == 0;
-    err = err != 0 ? err : standby_switch_finish(&w.staging, &has_switched, &error);
+    if (err == 0) {
+        err = standby_switch_finish(&w.staging, &has_switched, &error);
+    }
     buf_deinit(&error);
     return err;
 }
@@ -98,7 +120,9 @@ static int member_dump(struct env_disk *disk, struct buf *out)
     int64_t rev = 0;
     member_fixture_init(&m, disk);
     int err = mf_start(&m);
-    err = err == 0 ? mf_dump(&m, out, &rev) : err;
+    if (err == 0) {
+        err = mf_dump(&m, out, &rev);
+    }
     buf_printf(out, "%lld%s", (long long)rev, m.text);
     member_fixture_deinit(&m);
     return err;
@@ -111,7 +135,10 @@ static int check(void *arg, struct env_disk *disk, struct buf *out)
     struct buf found = BUF_INIT;
     bool has_switched;
     int err = standby_switch_finish(&staging, &has_switched, out);
-    err = err != 0 ? err : restore_staging_clear(&staging, out);
+    if (err != 0) {
+        return err;
+    }
+    err = restore_staging_clear(&staging, out);
     if (err != 0) {
         return err;
     }

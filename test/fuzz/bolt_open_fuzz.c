@@ -92,7 +92,10 @@ static int grow(struct bolt_tx *tx)
     if (err == 0) {
         err = bolt_bucket_put(b, SLICE_LIT("a"), SLICE_LIT("b"));
     }
-    return err == 0 ? bolt_bucket_sequence_set(b, 1) : err;
+    if (err != 0) {
+        return err;
+    }
+    return bolt_bucket_sequence_set(b, 1);
 }
 
 static void change(struct bolt_db *db, int (*fn)(struct bolt_tx *tx))

@@ -143,7 +143,10 @@ static int step_conn(struct grpc_conn *c, struct http_out *out, struct slice byt
     int err = grpc_conn_recv(c, bytes);
     int send_err = grpc_conn_send(c, out, 1 << 16);
     http_out_reset(out);
-    return err != 0 ? err : send_err;
+    if (err != 0) {
+        return err;
+    }
+    return send_err;
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

@@ -22,7 +22,9 @@ static int entry_apply(struct mvcc_store *store, struct slice body)
     struct wire_standby entry;
     int64_t before = mvcc_rev(store);
     int err = wire_standby_decode(body, &entry);
-    err = err == 0 ? ERR_AGAIN : err;
+    if (err == 0) {
+        err = ERR_AGAIN;
+    }
     while (err == ERR_AGAIN) {
         err = mvcc_apply_revision(store, entry.revision, entry.events, 0);
     }

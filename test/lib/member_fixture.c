@@ -445,7 +445,10 @@ int mf_get(struct member_fixture *m, const char *key, int64_t rev, struct buf *o
         }
     }
     buf_deinit(&body);
-    return err == 0 && !is_found ? ERR_NOT_FOUND : err;
+    if (err == 0 && !is_found) {
+        return ERR_NOT_FOUND;
+    }
+    return err;
 }
 
 int mf_dump(struct member_fixture *m, struct buf *out, int64_t *rev)
@@ -465,7 +468,10 @@ int mf_dump(struct member_fixture *m, struct buf *out, int64_t *rev)
         }
     }
     buf_deinit(&body);
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 /* ---- checking ---- */

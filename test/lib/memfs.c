@@ -105,7 +105,10 @@ static int file_truncate(struct env_file *f, uint64_t size)
 static int file_preallocate(struct env_file *f, uint64_t size)
 {
     int err = count_call(file_of(f)->fs, MEMFS_PREALLOCATE);
-    return err != 0 ? err : grow(file_of(f)->fs, file_of(f)->node, size);
+    if (err != 0) {
+        return err;
+    }
+    return grow(file_of(f)->fs, file_of(f)->node, size);
 }
 
 static int file_size(struct env_file *f, uint64_t *out)

@@ -41,7 +41,10 @@ static int digit_value(uint8_t c, unsigned form)
         return c - '0' + 52;
     }
     bool is_url = (form & BASE64_URL) != 0;
-    return c == (is_url ? '-' : '+') ? 62 : c == (is_url ? '_' : '/') ? 63 : -1;
+    if (c == (is_url ? '-' : '+')) {
+        return 62;
+    }
+    return c == (is_url ? '_' : '/') ? 63 : -1;
 }
 
 static size_t skip_line_ends(struct slice s, size_t i, unsigned form)

@@ -66,7 +66,14 @@ static int prefix_base(struct slice *s)
     }
     if (s->len >= 3) {
         uint8_t c = s->data[1] | 0x20;
-        int base = c == 'b' ? 2 : c == 'o' ? 8 : c == 'x' ? 16 : 0;
+        int base = 0;
+        if (c == 'b') {
+            base = 2;
+        } else if (c == 'o') {
+            base = 8;
+        } else if (c == 'x') {
+            base = 16;
+        }
         if (base != 0) {
             *s = slice_skip(*s, 2);
             return base;

@@ -121,7 +121,13 @@ static int parse_numeric(struct slice *s, uint8_t c, struct unquoted *out)
     if (c >= '0' && c <= '7') {
         return parse_octal(s, c, &out->value);
     }
-    err = parse_hex(s, c == 'x' ? 2 : c == 'u' ? 4 : 8, &out->value);
+    size_t digits = 8;
+    if (c == 'x') {
+        digits = 2;
+    } else if (c == 'u') {
+        digits = 4;
+    }
+    err = parse_hex(s, digits, &out->value);
     if (err == 0 && !out->is_byte && (out->value > 0x10ffff || utf16_is_surrogate(out->value))) {
         err = ERR_MALFORMED;
     }

@@ -13,7 +13,10 @@
 static inline int hex_value(uint8_t c)
 {
     uint8_t lower = c | 0x20;
-    return c >= '0' && c <= '9' ? c - '0' : lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
+    if (c >= '0' && c <= '9') {
+        return c - '0';
+    }
+    return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
 }
 
 /* Parses `s`, which must consist of one or more digits and fit in 64 bits. Otherwise returns

@@ -52,7 +52,10 @@ static inline int slice_compare(struct slice a, struct slice b)
     if (c != 0) {
         return c < 0 ? -1 : 1;
     }
-    return a.len == b.len ? 0 : (a.len < b.len ? -1 : 1);
+    if (a.len == b.len) {
+        return 0;
+    }
+    return a.len < b.len ? -1 : 1;
 }
 
 /* Returns whether `s` starts with `prefix`. */

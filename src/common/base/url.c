@@ -272,10 +272,16 @@ enum url_scheme url_scheme_of(const char *url)
 {
     struct slice s = slice_cstr(url);
     s = head(s, find(s, ':'));
-    return scheme_is(s, "https")   ? URL_HTTPS
-           : scheme_is(s, "unix")  ? URL_UNIX
-           : scheme_is(s, "unixs") ? URL_UNIXS
-                                   : URL_HTTP;
+    if (scheme_is(s, "https")) {
+        return URL_HTTPS;
+    }
+    if (scheme_is(s, "unix")) {
+        return URL_UNIX;
+    }
+    if (scheme_is(s, "unixs")) {
+        return URL_UNIXS;
+    }
+    return URL_HTTP;
 }
 
 struct slice url_address(const char *url)
@@ -395,7 +401,9 @@ int urls_equal(const struct strv *a, const struct strv *b, const struct url_reso
         strv_deinit(&x);
         strv_deinit(&y);
         err = resolve_all(a, resolver, &x, error);
-        err = err == 0 ? resolve_all(b, resolver, &y, error) : err;
+        if (err == 0) {
+            err = resolve_all(b, resolver, &y, error);
+        }
     }
     for (size_t i = 0; err == 0 && i < x.count; i++) {
         if (strcmp(x.items[i], y.items[i]) != 0) {

@@ -36,7 +36,12 @@ static inline size_t utf8_decode(const uint8_t *p, size_t len, uint32_t *out_run
         *out_rune = p[0];
         return 1;
     }
-    size_t n = p[0] >= 0xf0 ? 4 : p[0] >= 0xe0 ? 3 : 2;
+    size_t n = 2;
+    if (p[0] >= 0xf0) {
+        n = 4;
+    } else if (p[0] >= 0xe0) {
+        n = 3;
+    }
     if (p[0] < 0xc2 || p[0] > 0xf4 || n > len) {
         return 0;
     }
@@ -64,7 +69,12 @@ static inline size_t utf8_encode(uint8_t out[UTF8_BYTES_MAX], uint32_t r)
         out[0] = (uint8_t)r;
         return 1;
     }
-    size_t n = r < 0x800 ? 2 : r < 0x10000 ? 3 : 4;
+    size_t n = 4;
+    if (r < 0x800) {
+        n = 2;
+    } else if (r < 0x10000) {
+        n = 3;
+    }
     for (size_t i = n - 1; i > 0; i--) {
         out[i] = (uint8_t)(0x80 | (r & 0x3f));
         r >>= 6;

@@ -59,7 +59,9 @@ int env_mkdir_all(struct env_disk *d, const char *path, uint32_t mode)
     }
     if (err == 0) {
         err = d->ops->mkdir(d, path, mode);
-        err = err == 0 ? env_sync_parent(d, path) : err;
+        if (err == 0) {
+            err = env_sync_parent(d, path);
+        }
     }
     mem_free(parent);
     return err == ERR_EXISTS ? 0 : err;
@@ -112,7 +114,10 @@ static int create_new(struct env_disk *d, const char *path, uint32_t mode, struc
     int err = d->ops->open(d, path, flags, mode, out);
     if (err == ERR_EXISTS) {
         err = d->ops->unlink(d, path);
-        err = err != 0 ? err : d->ops->open(d, path, flags, mode, out);
+        if (err != 0) {
+            return err;
+        }
+        err = d->ops->open(d, path, flags, mode, out);
     }
     return err;
 }
@@ -181,7 +186,9 @@ int env_remove_all(struct env_disk *disk, const char *path)
         mem_free(child);
     }
     strv_deinit(&names);
-    err = err == 0 ? disk->ops->rmdir(disk, path) : err;
+    if (err == 0) {
+        err = disk->ops->rmdir(disk, path);
+    }
     return err == ERR_NOT_FOUND ? 0 : err;
 }
 
@@ -192,10 +199,14 @@ int env_file_copy(struct env_file *from, struct env_file *to, void (*on_bytes)(v
     uint64_t size = 0;
     size_t n = 0;
     int err = from->ops->size(from, &size);
-    err = err == 0 ? to->ops->preallocate(to, size) : err;
+    if (err == 0) {
+        err = to->ops->preallocate(to, size);
+    }
     for (uint64_t at = 0; err == 0 && at < size; at += n) {
         err = from->ops->read_at(from, chunk, COPY_BYTES, at, &n);
-        err = err == 0 && n == 0 ? ERR_TRUNCATED : err;
+        if (err == 0 && n == 0) {
+            err = ERR_TRUNCATED;
+        }
         const struct slice part = slice_make(chunk, n);
         /* The copy already reads as zeros in the unwritten part of a preallocated file. */
         if (err == 0 && !slice_is_zero(slice_make(chunk, n))) {

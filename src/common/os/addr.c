@@ -48,7 +48,10 @@ static int inet_parse(const char *text, struct os_addr *out)
         return ERR_INVALID; /* an IPv6 address requires brackets */
     }
     int err = part_copy(out->host, sizeof(out->host), host, len);
-    return err != 0 ? err : part_copy(out->port, sizeof(out->port), colon + 1, strlen(colon + 1));
+    if (err != 0) {
+        return err;
+    }
+    return part_copy(out->port, sizeof(out->port), colon + 1, strlen(colon + 1));
 }
 
 int os_addr_parse(const char *text, struct os_addr *out)

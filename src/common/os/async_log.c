@@ -87,9 +87,14 @@ static uint64_t write_lines(const struct os_async_log *f, struct slice lines)
     while (lines.len > 0) {
         /* Other writers may share a pipe, where only PIPE_BUF bytes are written atomically. */
         struct slice chunk = next_chunk(lines, file != NULL ? ASYNC_LOG_CHUNK_BYTES : PIPE_BUF);
-        size_t left = f->o.write != NULL ? f->o.write(f->o.arg, chunk)
-                      : file != NULL     ? os_log_file_append(file, chunk)
-                                         : os_log_write(OS_STDOUT, chunk);
+        size_t left;
+        if (f->o.write != NULL) {
+            left = f->o.write(f->o.arg, chunk);
+        } else if (file != NULL) {
+            left = os_log_file_append(file, chunk);
+        } else {
+            left = os_log_write(OS_STDOUT, chunk);
+        }
         lost += count_lines(slice_skip(chunk, chunk.len - left));
         lines = slice_skip(lines, chunk.len);
     }
@@ -301,13 +306,13 @@ void os_async_log_get_status(struct os_async_log *f, struct os_async_log_status 
 {
     pthread_mutex_lock(&f->mutex);
     const char *reason = permanent_error_text(f->open_errno);
+    const char *fallback =
+        f->open_errno != 0 ? "it cannot be opened" : "writes fail or are too slow";
     *out = (struct os_async_log_status){
         .lost_lines = f->lost_total,
         .blocked_ms = f->batches % 2 * (os_mono_ns() - f->batch_start_ns) / NS_PER_MS,
         .is_failing = f->open_errno != 0 || f->lost > 0,
-        .reason = reason != NULL       ? reason
-                  : f->open_errno != 0 ? "it cannot be opened"
-                                       : "writes fail or are too slow",
+        .reason = reason != NULL ? reason : fallback,
     };
     pthread_mutex_unlock(&f->mutex);
 }

@@ -151,7 +151,9 @@ static int attempt_start(struct os_connect *k, const char *ip)
     *a = (struct attempt){.connect = k, .fd = -1, .ip = ip};
     int err = k->addr.is_unix ? os_addr_unix(ip, &a->sa, &a->sa_len)
                               : os_ip_parse(ip, k->addr.port, &a->sa, &a->sa_len);
-    err = err == 0 ? socket_connect(k->conn->net, a) : err;
+    if (err == 0) {
+        err = socket_connect(k->conn->net, a);
+    }
     if (err != 0) {
         if (a->fd >= 0) {
             (void)close(a->fd);
@@ -219,7 +221,12 @@ int os_net_connect(struct env_net *n, const char *addr, uint64_t timeout_ms,
     socklen_t sa_len;
     os_assert_owner(os_env_of_net(n));
     int err = os_addr_parse(addr, &a);
-    err = err == 0 && a.is_unix ? os_addr_unix(a.host, &sa, &sa_len) : err;
+    if (err != 0) {
+        return err;
+    }
+    if (a.is_unix) {
+        err = os_addr_unix(a.host, &sa, &sa_len);
+    }
     if (err != 0) {
         return err;
     }

@@ -167,7 +167,9 @@ static int write_background(struct os_file *f, const struct slice *parts, size_t
             struct iovec iov = {(void *)(uintptr_t)(parts[i].data + at),
                                 (size_t)u64_min(parts[i].len - at, BACKGROUND_WRITE_BYTES)};
             err = iov_write_at(f->fd, &iov, 1, &off);
-            err = err != 0 ? err : flush_up_to(f, off);
+            if (err == 0) {
+                err = flush_up_to(f, off);
+            }
             thread_yield();
         }
     }
@@ -250,7 +252,10 @@ static int file_preallocate(struct env_file *f, uint64_t size)
     }
     uint64_t now = 0;
     int err = file_size(f, &now);
-    return err != 0 || now >= size ? err : file_truncate(f, size);
+    if (err != 0 || now >= size) {
+        return err;
+    }
+    return file_truncate(f, size);
 }
 
 static int lock_ofd(int fd)
@@ -362,7 +367,10 @@ int os_file_clone(struct env_file *from, struct env_file *to)
 static int open_flags(unsigned flags)
 {
     bool has_write = (flags & ENV_OPEN_WRITE) != 0;
-    int out = has_write ? ((flags & ENV_OPEN_READ) != 0 ? O_RDWR : O_WRONLY) : O_RDONLY;
+    int out = O_RDONLY;
+    if (has_write) {
+        out = (flags & ENV_OPEN_READ) != 0 ? O_RDWR : O_WRONLY;
+    }
     out |= (flags & ENV_OPEN_CREATE) != 0 ? O_CREAT : 0;
     out |= (flags & ENV_OPEN_EXCL) != 0 ? O_EXCL : 0;
     out |= (flags & ENV_OPEN_TRUNC) != 0 ? O_TRUNC : 0;

@@ -176,9 +176,10 @@ static const char *failure_reason(const struct __res_state *state, int errnum)
     case NO_DATA: return "no such host";
     default: break;
     }
-    return errnum == ETIMEDOUT      ? "i/o timeout"
-           : errnum == ECONNREFUSED ? "connection refused"
-                                    : "server misbehaving";
+    if (errnum == ETIMEDOUT) {
+        return "i/o timeout";
+    }
+    return errnum == ECONNREFUSED ? "connection refused" : "server misbehaving";
 }
 
 static int query(struct __res_state *state, const char *name, struct os_srv_list *out,

@@ -98,10 +98,13 @@ int os_fail_path(const char *path)
     int err = os_fail();
     (void)snprintf(last_path, sizeof(last_path), "%s", path);
     if (err == ERR_ACCESS || err == ERR_NO_SPACE) {
-        error_facts_set(err == ERR_NO_SPACE   ? CAUSE_DISK_FULL
-                        : last_errno == EROFS ? CAUSE_READ_ONLY
-                                              : CAUSE_FILE_DENIED,
-                        path);
+        enum error_cause cause = CAUSE_FILE_DENIED;
+        if (err == ERR_NO_SPACE) {
+            cause = CAUSE_DISK_FULL;
+        } else if (last_errno == EROFS) {
+            cause = CAUSE_READ_ONLY;
+        }
+        error_facts_set(cause, path);
     }
     return err;
 }

@@ -211,7 +211,10 @@ int os_exec_init(struct os_env *env, const struct os_options *opts)
         return os_fail();
     }
     int rc = uv_poll_init(&env->loop, &x->done_poll, x->done_fd);
-    rc = rc != 0 ? rc : uv_poll_start(&x->done_poll, UV_READABLE, on_done);
+    if (rc != 0) {
+        return os_fail_with(-rc);
+    }
+    rc = uv_poll_start(&x->done_poll, UV_READABLE, on_done);
     if (rc != 0) {
         return os_fail_with(-rc);
     }

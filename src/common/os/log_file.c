@@ -124,7 +124,13 @@ static void open_first(struct os_log_file *f)
     char *dir = env_path_dir(f->path);
     int err = env_mkdir_all(&disk.base, dir, NEW_DIR_MODE);
     f->fd = err == 0 ? open_append(f, NEW_FILE_MODE) : -1;
-    f->open_errno = f->fd >= 0 ? 0 : err == ERR_NOT_DIR ? ENOTDIR : errno;
+    if (f->fd >= 0) {
+        f->open_errno = 0;
+    } else if (err == ERR_NOT_DIR) {
+        f->open_errno = ENOTDIR;
+    } else {
+        f->open_errno = errno;
+    }
     mem_free(dir);
     if (f->fd < 0) {
         return;

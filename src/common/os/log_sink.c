@@ -104,10 +104,16 @@ static void console_line(struct buf *out, const struct log_line *line, const cha
 
 static const char *color_of(enum log_level level)
 {
-    return level >= LOG_ERROR  ? RED BOLD
-           : level == LOG_WARN ? YELLOW
-           : level == LOG_INFO ? ""
-                               : DIM;
+    if (level >= LOG_ERROR) {
+        return BOLD;
+    }
+    if (level == LOG_WARN) {
+        return YELLOW;
+    }
+    if (level == LOG_INFO) {
+        return "";
+    }
+    return DIM;
 }
 
 /* Replaces control characters, so that a client's key or name cannot inject terminal escapes. */
@@ -302,9 +308,10 @@ static bool is_journal(int fd)
 enum os_log_format os_log_terminal_format(enum os_log_format fallback)
 {
     const char *no_color = getenv("NO_COLOR");
-    return !os_is_tty(OS_STDERR)                     ? fallback
-           : no_color != NULL && no_color[0] != '\0' ? OS_LOG_PLAIN
-                                                     : OS_LOG_COLOR;
+    if (!os_is_tty(OS_STDERR)) {
+        return fallback;
+    }
+    return no_color != NULL && no_color[0] != '\0' ? OS_LOG_PLAIN : OS_LOG_COLOR;
 }
 
 void os_log_sink_create(enum os_log_format format, struct os_log_sink **out)

@@ -139,7 +139,10 @@ int os_read_password(const char *prompt, struct buf *out, size_t max)
         (void)tcsetattr(OS_STDIN, TCSAFLUSH, &old);
     }
     int err2 = os_write(OS_STDOUT, SLICE_LIT("\n"));
-    return err != 0 ? err : err2;
+    if (err != 0) {
+        return err;
+    }
+    return err2;
 }
 
 /* ---- child processes ---- */
@@ -243,7 +246,10 @@ int os_run(char *const argv[], size_t output_max, struct buf *output, struct os_
     }
     (void)close(ends[0]);
     int wait_err = pid > 0 ? os_child_wait(pid, out) : 0;
-    return err != 0 ? err : wait_err;
+    if (err != 0) {
+        return err;
+    }
+    return wait_err;
 }
 
 static void exit_of(int status, struct os_exit *out)

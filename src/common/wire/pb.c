@@ -251,7 +251,10 @@ static int merge_message(struct pb_unpacker *u, struct slice in, ProtobufCMessag
         }
     }
     u->depth--;
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 static int unpack(struct pb_unpacker u, const ProtobufCMessageDescriptor *desc, struct slice in,

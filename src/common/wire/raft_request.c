@@ -76,11 +76,15 @@ int wire_internal_decode(struct slice in, struct wire_internal *out)
             err = decode_field(&s, &r);
         }
     }
-    err = err != 0 ? err : s.err;
-    if (err == 0) {
-        r.id = legacy_id != 0 ? legacy_id : r.id; /* the legacy ID takes precedence, as in etcd */
-        *out = r;
+    if (err != 0) {
+        return err;
     }
+    err = s.err;
+    if (err != 0) {
+        return err;
+    }
+    r.id = legacy_id != 0 ? legacy_id : r.id; /* the legacy ID takes precedence, as in etcd */
+    *out = r;
     return err;
 }
 

@@ -65,7 +65,10 @@ static int decode_range_resp(struct slice in, struct arena *a, struct wire_range
         default: break;
         }
     }
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 static int decode_put_resp(struct slice in, struct wire_put_resp *r)
@@ -82,7 +85,10 @@ static int decode_put_resp(struct slice in, struct wire_put_resp *r)
             err = wire_kv_merge(s.bytes, &r->prev_kv);
         }
     }
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 static int decode_delete_resp(struct slice in, struct arena *a, struct wire_delete_resp *r)
@@ -100,7 +106,10 @@ static int decode_delete_resp(struct slice in, struct arena *a, struct wire_dele
         default: break;
         }
     }
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 static int decode_nested_txn(struct slice in, struct arena *a, unsigned depth,
@@ -133,7 +142,10 @@ static int decode_op_resp(struct slice in, struct arena *a, unsigned depth, stru
         case WIRE_OP_TXN: err = decode_nested_txn(s.bytes, a, depth + 1, op); break;
         }
     }
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 static int decode_txn_resp(struct slice in, struct arena *a, unsigned depth,
@@ -155,7 +167,10 @@ static int decode_txn_resp(struct slice in, struct arena *a, unsigned depth,
             err = decode_op_resp(s.bytes, a, depth, &r->responses[r->response_count++]);
         }
     }
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 int wire_range_resp_decode(struct slice in, struct arena *a, struct wire_range_resp *out)
@@ -179,7 +194,10 @@ int wire_range_stream_resp_decode(struct slice in, struct arena *a, struct wire_
             err = decode_range_resp(s.bytes, a, &r);
         }
     }
-    err = err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    err = s.err;
     if (err == 0) {
         *out = r;
     }

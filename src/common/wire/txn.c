@@ -145,7 +145,10 @@ static int begin_nested(struct txn_decoder *d, const struct wire_scan *s, struct
     if (err == 0) {
         err = count_run(s, &nested->capacity);
     }
-    return err != 0 ? err : make_arrays(d, &nested->capacity, nested->txn);
+    if (err != 0) {
+        return err;
+    }
+    return make_arrays(d, &nested->capacity, nested->txn);
 }
 
 static int decode_op_txn(struct txn_decoder *d, const struct wire_scan *s, struct wire_op *op,
@@ -197,7 +200,10 @@ static int decode_op(struct txn_decoder *d, struct slice in, struct wire_op *op)
     while (err == 0 && wire_scan_next(&s)) {
         err = decode_op_member(d, &s, op, &nested);
     }
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 static int decode_txn_field(struct txn_decoder *d, const struct wire_scan *s,
@@ -234,7 +240,10 @@ static int decode_txn(struct txn_decoder *d, struct slice in, struct wire_txn_re
         err = decode_txn_field(d, &s, txn, capacity);
     }
     d->depth--;
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 int wire_txn_req_decode(struct slice in, struct arena *a, struct wire_txn_req *out)

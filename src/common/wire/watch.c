@@ -60,7 +60,10 @@ int wire_event_decode(struct slice in, struct wire_event *e)
         default: break;
         }
     }
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 static int read_watch_field(const struct wire_scan *s, struct wire_watch_resp *r)

@@ -56,7 +56,10 @@ static int decode_create(struct wire_watch_req *r, struct slice in)
             err = add_packed_filters(r, s.bytes);
         }
     }
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 static int decode_cancel(struct wire_watch_req *r, struct slice in)
@@ -92,7 +95,10 @@ int wire_watch_req_decode(struct slice msg, struct wire_watch_req *out)
             err = decode_oneof_member(&r, (enum wire_watch_kind)s.field, s.bytes);
         }
     }
-    err = err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    err = s.err;
     if (err == 0) {
         *out = r;
     }

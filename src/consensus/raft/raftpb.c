@@ -182,11 +182,15 @@ int raftpb_conf_state_decode(struct slice in, struct raft_conf_state *out)
         default: break;
         }
     }
-    err = err != 0 ? err : s.err;
-    if (err == 0) {
-        cs.auto_leave = auto_leave != 0;
-        *out = cs;
+    if (err != 0) {
+        return err;
     }
+    err = s.err;
+    if (err != 0) {
+        return err;
+    }
+    cs.auto_leave = auto_leave != 0;
+    *out = cs;
     return err;
 }
 
@@ -223,7 +227,10 @@ int raftpb_snapshot_meta_decode(struct slice in, struct raft_snapshot_meta *out)
         default: break;
         }
     }
-    int err = s.err != 0 ? s.err : raftpb_conf_state_decode(conf, &m.conf);
+    int err = s.err;
+    if (err == 0) {
+        err = raftpb_conf_state_decode(conf, &m.conf);
+    }
     if (err == 0) {
         *out = m;
     }
@@ -305,7 +312,10 @@ int raftpb_wal_snapshot_decode(struct slice in, struct raft_snapshot_meta *out)
         default: break;
         }
     }
-    int err = s.err != 0 ? s.err : raftpb_conf_state_decode(conf, &m.conf);
+    int err = s.err;
+    if (err == 0) {
+        err = raftpb_conf_state_decode(conf, &m.conf);
+    }
     if (err == 0) {
         *out = m;
     }

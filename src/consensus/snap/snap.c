@@ -388,7 +388,9 @@ int snap_create_placeholder(struct env_disk *disk, const char *path)
         return err;
     }
     err = f->ops->write_at(f, &text, 1, 0);
-    err = err == 0 ? f->ops->sync(f) : err;
+    if (err == 0) {
+        err = f->ops->sync(f);
+    }
     f->ops->close(f);
     return err;
 }
@@ -446,7 +448,10 @@ static void writer_deinit(struct snap_db_writer *w)
 int snap_db_commit(struct snap_db_writer *w, raft_index index)
 {
     ensure(w->file != NULL);
-    int err = w->err != 0 ? w->err : w->file->ops->sync(w->file);
+    int err = w->err;
+    if (err == 0) {
+        err = w->file->ops->sync(w->file);
+    }
     w->file->ops->close(w->file);
     char *path = snap_db_path(w->dir, index);
     bool must_move = err == 0 && !env_exists(w->disk, path);
@@ -455,7 +460,10 @@ int snap_db_commit(struct snap_db_writer *w, raft_index index)
         (void)w->disk->ops->unlink(w->disk, w->tmp_path);
     }
     if (must_move) {
-        err = move_err != 0 ? move_err : w->disk->ops->sync_dir(w->disk, w->dir);
+        err = move_err;
+        if (err == 0) {
+            err = w->disk->ops->sync_dir(w->disk, w->dir);
+        }
     }
     if (err == 0) {
         struct buf size = BUF_INIT;

@@ -96,7 +96,9 @@ static int zero_range(const struct wal_prealloc_job *job, struct env_file *f, co
         uint64_t n = u64_min(end - off, ZERO_BYTES);
         struct slice part = slice_make(zeros, (size_t)n);
         err = f->ops->write_at(f, &part, 1, off);
-        err = err == 0 ? f->ops->sync_data(f) : err;
+        if (err == 0) {
+            err = f->ops->sync_data(f);
+        }
         off += n;
     }
     return err;
@@ -119,7 +121,9 @@ static int zero_fill(const struct wal_prealloc_job *job, const char *path, struc
     ensure((uintptr_t)zeros % ENV_DIRECT_ALIGN == 0);
     ensure(aligned_bytes % ENV_DIRECT_ALIGN == 0);
     err = zero_range(job, direct, zeros, 0, aligned_bytes);
-    err = err == 0 ? zero_range(job, f, zeros, aligned_bytes, job->bytes) : err;
+    if (err == 0) {
+        err = zero_range(job, f, zeros, aligned_bytes, job->bytes);
+    }
     direct->ops->close(direct);
     mem_free(memory);
     return err;
@@ -129,8 +133,14 @@ static int zero_recycled(const struct wal_prealloc_job *job, const char *path, s
 {
     int err = f->ops->truncate(f, job->bytes);
     /* it may have been cut early */
-    err = err != 0 ? err : f->ops->preallocate(f, job->bytes);
-    return err != 0 ? err : zero_fill(job, path, f);
+    if (err != 0) {
+        return err;
+    }
+    err = f->ops->preallocate(f, job->bytes);
+    if (err != 0) {
+        return err;
+    }
+    return zero_fill(job, path, f);
 }
 
 /* Returns a recycled, zeroed segment or NULL. Errors are ignored, because the caller then creates a
@@ -315,7 +325,10 @@ int wal_cut(struct wal *w)
     ensure(!w->is_dirty); /* C1 */
     struct wal_name name = {tail->name.seq + 1, w->last_index + 1};
     err = header_write(w, w->prealloc_file);
-    return err != 0 ? err : publish(w, name);
+    if (err != 0) {
+        return err;
+    }
+    return publish(w, name);
 }
 
 static int header_write(struct wal *w, struct env_file *f)

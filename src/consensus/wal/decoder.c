@@ -217,7 +217,10 @@ static int record_check(struct wal_decoder *d, struct slice framed, struct wal_r
         buf_printf(&d->error, "%s: in file '%s' at position: %" PRIu64,
                    parse_err != 0 ? "wal: record cannot be parsed" : "walpb: crc mismatch",
                    source_name(d, name), d->valid_off);
-        return parse_err != 0 ? parse_err : ERR_CHECKSUM;
+        if (parse_err != 0) {
+            return parse_err;
+        }
+        return ERR_CHECKSUM;
     }
     d->crc = crc;
     return 0;

@@ -94,7 +94,9 @@ static int create_segment_file(struct wal *w, const char *path)
     if (err == 0) {
         wal_segment_push(w, (struct wal_source){.file = f, .name = {0, 0}});
         err = f->ops->lock(f, ENV_LOCK_OFD);
-        err = err == 0 ? f->ops->preallocate(f, w->segment_bytes) : err;
+        if (err == 0) {
+            err = f->ops->preallocate(f, w->segment_bytes);
+        }
     }
     if (err != 0) {
         buf_printf(&w->error, "failed to create the initial WAL file %s: ", path);
@@ -118,7 +120,10 @@ static int write_first_segment(struct wal *w, const char *path, const struct wal
                    &w->crc);
     wal_put_snapshot(w, &none);
     err = wal_write_buffer(w, wal_tail(w)->file);
-    return err != 0 ? err : wal_sync(w);
+    if (err != 0) {
+        return err;
+    }
+    return wal_sync(w);
 }
 
 /* Makes the directory entries of the segment and of the WAL directory durable. */
@@ -126,7 +131,10 @@ static int sync_names(struct wal *w)
 {
     ensure(w->failed == 0);
     int err = w->no_sync ? 0 : w->disk->ops->sync_dir(w->disk, w->dir);
-    return err == 0 && !w->no_sync ? env_sync_parent(w->disk, w->dir) : err;
+    if (err == 0 && !w->no_sync) {
+        return env_sync_parent(w->disk, w->dir);
+    }
+    return err;
 }
 
 /* Writes the first segment as 0.tmp and renames it. etcd renames a temporary directory instead,
@@ -140,7 +148,9 @@ static int create_in(struct wal *w, const struct wal_metadata *metadata)
     int err = write_first_segment(w, tmp, metadata);
     if (err == 0) {
         err = w->disk->ops->rename(w->disk, tmp, path);
-        err = err == 0 ? sync_names(w) : err;
+        if (err == 0) {
+            err = sync_names(w);
+        }
         if (err != 0) {
             buf_clear(&w->error);
             buf_printf(&w->error, "failed to rename the initial WAL file %s into place: ", path);
@@ -161,7 +171,9 @@ static int prepare_dir(struct env_disk *disk, const char *dir, struct buf *error
 {
     char foreign[FOREIGN_NAME_BYTES] = "";
     int err = env_mkdir_all(disk, dir, 0700);
-    err = err == 0 ? wal_find_foreign_file(disk, dir, foreign, sizeof(foreign)) : err;
+    if (err == 0) {
+        err = wal_find_foreign_file(disk, dir, foreign, sizeof(foreign));
+    }
     if (foreign[0] != '\0') {
         return error_append(error, ERR_NOT_EMPTY,
                             "%s contains no WAL but other files (%s), which were left unchanged; "

@@ -51,11 +51,17 @@ static int retire_segment(struct env_disk *disk, const char *dir, struct env_fil
                           const char *path, const char *to)
 {
     int err = f->ops->lock(f, ENV_LOCK_OFD);
-    err = err != 0 ? err : disk->ops->sync_dir(disk, dir);
+    if (err != 0) {
+        return err;
+    }
+    err = disk->ops->sync_dir(disk, dir);
     if (err == 0) {
         err = to != NULL ? disk->ops->rename(disk, path, to) : disk->ops->unlink(disk, path);
     }
-    err = err != 0 ? err : disk->ops->sync_dir(disk, dir);
+    if (err != 0) {
+        return err;
+    }
+    err = disk->ops->sync_dir(disk, dir);
     if (err == 0) {
         log_info("purged", LOG_STR("path", path));
     }

@@ -42,7 +42,9 @@ int wal_read_metadata(const struct wal_options *opts, struct wal_metadata *out)
         while (err == 0 && rec.type != WAL_RECORD_METADATA) {
             err = wal_decoder_next(&d, &rec);
         }
-        err = err != 0 ? err : raftpb_metadata_decode(rec.data, out);
+        if (err == 0) {
+            err = raftpb_metadata_decode(rec.data, out);
+        }
         wal_decoder_deinit(&d);
         wal_sources_close(src, count);
     }
@@ -99,7 +101,9 @@ static int search_segment(struct snap_search *s, const struct wal_options *opts,
     wal_decoder_init(&d, src, count);
     while (err == 0) {
         err = wal_decoder_next(&d, &rec);
-        err = err == 0 ? search_record(s, &rec) : err;
+        if (err == 0) {
+            err = search_record(s, &rec);
+        }
     }
     err = err == ERR_END || err == ERR_TRUNCATED ? 0 : err;
     if (err != 0) {

@@ -107,7 +107,9 @@ static int copy_range(struct env_file *from, uint64_t start, uint64_t end, struc
         size_t n = 0;
         err = from->ops->read_at(from, chunk, (size_t)u64_min(end - off, CHUNK_BYTES), off, &n);
         const struct slice part = slice_make(chunk, n);
-        err = err != 0 ? err : to->ops->write_at(to, &part, 1, off - start);
+        if (err == 0) {
+            err = to->ops->write_at(to, &part, 1, off - start);
+        }
     }
     mem_free(chunk);
     return err;
@@ -123,12 +125,17 @@ static int save_range(struct wal *w, const char *path, uint64_t start, uint64_t 
         return err;
     }
     err = copy_range(wal_tail(w)->file, start, end, f);
-    err = err != 0 || w->no_sync ? err : f->ops->sync(f);
+    if (err == 0 && !w->no_sync) {
+        err = f->ops->sync(f);
+    }
     f->ops->close(f);
     if (err != 0) {
         (void)w->disk->ops->unlink(w->disk, path);
     }
-    return err != 0 || w->no_sync ? err : w->disk->ops->sync_dir(w->disk, w->dir);
+    if (err != 0 || w->no_sync) {
+        return err;
+    }
+    return w->disk->ops->sync_dir(w->disk, w->dir);
 }
 
 static int save_records(struct wal *w, const char *segment, const struct wal_remains *r)
@@ -178,7 +185,9 @@ static int zero_remains(struct wal *w, const struct wal_remains *r)
         err = f->ops->write_at(f, &part, 1, off);
     }
     mem_free(zeros);
-    err = err != 0 || w->no_sync ? err : f->ops->sync_data(f);
+    if (err == 0 && !w->no_sync) {
+        err = f->ops->sync_data(f);
+    }
     return err == 0 ? 0 : disk_error(w, err, "cannot zero the end of the last segment");
 }
 
@@ -192,7 +201,9 @@ static int remove_remains(struct wal *w, const struct wal_remains *r)
     } else {
         save_broken(w, path, r);
     }
-    err = err != 0 ? err : zero_remains(w, r);
+    if (err == 0) {
+        err = zero_remains(w, r);
+    }
     if (err == 0) {
         log_info("repaired", LOG_STR("path", path), LOG_STR("error", "unexpected EOF"));
     }

@@ -45,7 +45,10 @@ int wal_verify_active(struct wal *w)
     }
     int err = segment_verify(w, tail);
     /* After a failure the last write may have gone to a segment that was never published. */
-    return err != 0 || w->failed != 0 ? err : last_write_verify(w, tail->file);
+    if (err != 0 || w->failed != 0) {
+        return err;
+    }
+    return last_write_verify(w, tail->file);
 }
 
 bool wal_has_lost_segment(const struct wal *w)

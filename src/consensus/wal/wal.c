@@ -191,7 +191,10 @@ int wal_write(struct wal *w)
         return w->failed;
     }
     int err = wal_write_buffer(w, wal_tail(w)->file);
-    return err == 0 && w->offset >= cut_threshold(w) ? wal_cut(w) : err;
+    if (err == 0 && w->offset >= cut_threshold(w)) {
+        return wal_cut(w);
+    }
+    return err;
 }
 
 static void put_entry(struct wal *w, const struct raft_entry *e)

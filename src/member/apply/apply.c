@@ -161,7 +161,10 @@ static int check_entry(struct apply *a)
 {
     int err = check_alarms(a);
     ensure(!a->is_v2);
-    return err != 0 ? err : apply_authorize_entry(a);
+    if (err != 0) {
+        return err;
+    }
+    return apply_authorize_entry(a);
 }
 
 /* ---- running ---- */

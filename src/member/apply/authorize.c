@@ -25,7 +25,10 @@ static int authorize_key_span(struct apply *a, const struct auth_info *identity,
         check(a->o.auth, identity, lessor_key_at(l, id, lo), last) != 0) {
         size_t half = lo + (hi - lo) / 2;
         err = authorize_key_span(a, identity, id, check, lo, half);
-        return err == 0 ? authorize_key_span(a, identity, id, check, half, hi) : err;
+        if (err != 0) {
+            return err;
+        }
+        return authorize_key_span(a, identity, id, check, half, hi);
     }
     for (size_t i = lo; err == 0 && hi - lo <= LINEAR_KEYS_MAX && i < hi - 1; i++) {
         err = check(a->o.auth, identity, lessor_key_at(l, id, i), SLICE_NULL);
@@ -88,7 +91,10 @@ static int authorize_op_delete(struct apply *a, const struct auth_info *identity
 {
     ensure(auth_is_enabled(a->o.auth));
     int err = del->prev_kv ? auth_check_read(a->o.auth, identity, del->key, del->range_end) : 0;
-    return err != 0 ? err : auth_check_write(a->o.auth, identity, del->key, del->range_end);
+    if (err != 0) {
+        return err;
+    }
+    return auth_check_write(a->o.auth, identity, del->key, del->range_end);
 }
 
 static int authorize_txn(struct apply *a, const struct auth_info *identity,
@@ -125,7 +131,10 @@ static int authorize_txn(struct apply *a, const struct auth_info *identity,
     if (err == 0) {
         err = authorize_ops(a, identity, txn->success, txn->success_count, checked);
     }
-    return err != 0 ? err : authorize_ops(a, identity, txn->failure, txn->failure_count, checked);
+    if (err != 0) {
+        return err;
+    }
+    return authorize_ops(a, identity, txn->failure, txn->failure_count, checked);
 }
 
 int apply_authorize_txn(struct apply *a, const struct auth_info *identity,
@@ -225,14 +234,21 @@ int apply_authorize_request(struct apply *a, const struct auth_info *identity, u
     switch (which) {
     case WIRE_INTERNAL_PUT:
         err = wire_put_req_decode(body, &put);
-        err = err != 0 ? err : authorize_put(a, identity, &put, NULL);
+        if (err == 0) {
+            err = authorize_put(a, identity, &put, NULL);
+        }
         break;
     case WIRE_INTERNAL_DELETE_RANGE:
         err = wire_delete_req_decode(body, &del);
-        err = err != 0 ? err : authorize_delete(a, identity, &del);
+        if (err == 0) {
+            err = authorize_delete(a, identity, &del);
+        }
         break;
     case WIRE_INTERNAL_TXN: err = apply_authorize_txn(a, identity, txn); break;
     default: err = authorize_other(a, identity, which, body); break;
     }
-    return err != 0 ? err : auth_check_authenticated(a->o.auth, identity);
+    if (err != 0) {
+        return err;
+    }
+    return auth_check_authenticated(a->o.auth, identity);
 }

@@ -39,7 +39,10 @@ static int revoke(struct apply *a)
     int64_t id = 0, unused = 0;
     ensure(a->req.which == WIRE_INTERNAL_LEASE_REVOKE);
     int err = decode_two_varints(a->req.body, &id, &unused);
-    return err != 0 ? err : mvcc_apply_lease_revoke(a->o.store, id);
+    if (err != 0) {
+        return err;
+    }
+    return mvcc_apply_lease_revoke(a->o.store, id);
 }
 
 /* Checkpoints are persisted from cluster version 3.6 on, and before that only with

@@ -280,7 +280,10 @@ void core_conf_change(struct core *c, const struct raft_entry *e)
     int reject_err = ERR_RPC_INTERNAL;
     if (err == 0 && e->type == RAFT_ENTRY_CONF_CHANGE) {
         err = raft_conf_change_v1_decode(e->data, &v1);
-        reject_err = err == 0 ? change_members(c, &v1) : err;
+        reject_err = err;
+        if (reject_err == 0) {
+            reject_err = change_members(c, &v1);
+        }
     }
     if (err != 0 || (reject_err != 0 && !err_is_rpc(reject_err))) {
         core_fail(c, err != 0 ? err : reject_err, "applying a membership change");

@@ -176,9 +176,11 @@ static int authorize(struct core *c, struct core_renewal *renewal)
     if (err == 0) {
         err = auth_check_authenticated(state_machine_auth(c->machine), &identity);
     }
-    return err == 0 ? apply_authorize_lease_write(state_machine_applier(c->machine), &identity,
-                                                  renewal->lease_id)
-                    : err;
+    if (err != 0) {
+        return err;
+    }
+    return apply_authorize_lease_write(state_machine_applier(c->machine), &identity,
+                                       renewal->lease_id);
 }
 
 /* `r` must be in no list, and all entries that may affect its lease must be applied. */

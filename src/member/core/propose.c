@@ -130,7 +130,10 @@ int core_propose_as(struct core *c, struct core_request *r, const struct core_pr
                                      .body = p->body};
     size_t bytes = wire_internal_size(&in);
     int err = admit(c, p, bytes);
-    return err == 0 ? encode_and_enqueue(c, r, &in, bytes) : err;
+    if (err != 0) {
+        return err;
+    }
+    return encode_and_enqueue(c, r, &in, bytes);
 }
 
 int core_propose_change(struct core *c, struct core_request *r, struct slice change)

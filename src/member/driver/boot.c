@@ -637,14 +637,27 @@ static int force_new_cluster(struct boot *b)
 static int recover_storage(struct boot *b)
 {
     int err = find_snapshot(b);
-    err = err != 0 ? err : catch_up_database(b);
-    err = err != 0 ? err : read_wal(b);
-    err = err != 0 ? err : load_snapshot(b);
-    if (err == 0) {
-        drop_stale_tail(b);
-        err = check_wal_covers_database(b);
+    if (err != 0) {
+        return err;
     }
-    return err != 0 ? err : repair_database(b);
+    err = catch_up_database(b);
+    if (err != 0) {
+        return err;
+    }
+    err = read_wal(b);
+    if (err != 0) {
+        return err;
+    }
+    err = load_snapshot(b);
+    if (err != 0) {
+        return err;
+    }
+    drop_stale_tail(b);
+    err = check_wal_covers_database(b);
+    if (err != 0) {
+        return err;
+    }
+    return repair_database(b);
 }
 
 static int open_existing(struct boot *b)

@@ -46,7 +46,9 @@ int boot_defrag(struct driver *d)
         struct backend_batch *batch = backend_batch_prepare_maintenance(b, env_mono_ms(d->env));
         ensure(batch != NULL); /* no other batch exists or waits for the disk */
         err = backend_batch_finish(b, batch, backend_batch_commit(batch));
-        err = err == 0 ? backend_defrag_result(b, ticket) : err;
+        if (err == 0) {
+            err = backend_defrag_result(b, ticket);
+        }
     }
     if (err == 0) {
         log_info("finished defragmenting the database",

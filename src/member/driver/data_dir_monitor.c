@@ -39,10 +39,14 @@ void driver_fence(struct driver *d, const char *file, const char *dir, int err)
     if (d->is_fenced || d->is_failed) {
         return;
     }
+    const char *event = "truncated or overwritten";
+    if (err == ERR_NOT_FOUND) {
+        event = "removed or renamed";
+    } else if (err == ERR_EXISTS) {
+        event = "replaced";
+    }
     (void)snprintf(d->files.lost_text, sizeof(d->files.lost_text), "%s in %s was %s", file, dir,
-                   err == ERR_NOT_FOUND ? "removed or renamed"
-                   : err == ERR_EXISTS  ? "replaced"
-                                        : "truncated or overwritten");
+                   event);
     log_error("data files were removed or replaced; this member has stopped acknowledging writes, "
               "voting and serving reads. It keeps running because it holds the last open copy of "
               "its data: run `cairnctl --endpoints=ENDPOINT snapshot save FILE`, with your usual "

@@ -167,7 +167,10 @@ static int check_contents(struct bolt_tx *tx)
     auth_store_destroy(auth);
     /* Verify every page. The sender may not know of its own corruption, and installing this file
      * destroys the local database. */
-    return err != 0 ? err : bolt_scrub_all(tx);
+    if (err != 0) {
+        return err;
+    }
+    return bolt_scrub_all(tx);
 }
 
 /* Verifies a received database and fills repair->cluster. */
@@ -181,11 +184,17 @@ static int inspect(struct bolt_tx *tx, struct membership_sources sources, struct
         buf_printf(error, "the database is at index %" PRIu64, schema.consistent_index);
         err = ERR_MISMATCH;
     }
-    err = err != 0 ? err : membership_load(&stored, &schema);
-    err = err != 0 ? err : check_contents(tx);
+    if (err == 0) {
+        err = membership_load(&stored, &schema);
+    }
+    if (err == 0) {
+        err = check_contents(tx);
+    }
     sources.stored = &stored;
     sources.schema = &schema;
-    err = err != 0 ? err : membership_replay(&sources, &repair->cluster, error);
+    if (err == 0) {
+        err = membership_replay(&sources, &repair->cluster, error);
+    }
     /* The sender has just committed its database, so the version there is current. */
     repair->cluster.cluster_version = schema.cluster_version;
     *out_differs = err == 0 && db_repair_report(repair, &schema, &stored);

@@ -96,7 +96,10 @@ static int log_append_all(struct driver *d, bool *must_sync)
         }
         *must_sync |= a->must_sync;
     }
-    return err != 0 ? err : wal_write(d->wal);
+    if (err != 0) {
+        return err;
+    }
+    return wal_write(d->wal);
 }
 
 /* After a snapshot installation is synced, releases the WAL segments that it made obsolete. */

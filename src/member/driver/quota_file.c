@@ -37,7 +37,9 @@ int64_t quota_file_load(struct env_disk *disk, const char *data_dir, int64_t fla
     struct quota_file q = {.quota_bytes = flag_bytes, .flag_bytes = flag_bytes};
     char *path = data_dir_path(data_dir, DATA_DIR_QUOTA);
     int err = env_read_file(disk, path, QUOTA_FILE_BYTES_MAX, &text);
-    err = err != 0 ? err : quota_file_parse(buf_slice(&text), &q);
+    if (err == 0) {
+        err = quota_file_parse(buf_slice(&text), &q);
+    }
     if (err != 0 && err != ERR_NOT_FOUND) {
         log_warn("failed to read the saved storage quota; using --quota-backend-bytes",
                  LOG_STR("path", path), LOG_ERR(err));

@@ -18,7 +18,9 @@ int resync_marker_set(struct env_disk *disk, const char *data_dir, enum resync_m
     int err;
     if (marker != RESYNC_MARKER_NONE) {
         err = env_mkdir_all(disk, dir, DIR_MODE);
-        err = err != 0 ? err : env_write_file(disk, path, contents, FILE_MODE);
+        if (err == 0) {
+            err = env_write_file(disk, path, contents, FILE_MODE);
+        }
         if (err == ERR_NO_SPACE && marker == RESYNC_MARKER_DIVERGED) {
             /* An empty file needs no data block, and resync_marker_get reads it as DIVERGED. */
             err = env_write_file(disk, path, slice_cstr(""), FILE_MODE);

@@ -120,7 +120,13 @@ void httpapi_cors_init(struct httpapi *api)
 {
     const struct strv *l = api->o.cors;
     api->is_any_origin = allows_any(api, l);
-    api->origin_count = api->is_any_origin ? 1 : l == NULL ? 0 : l->count;
+    if (api->is_any_origin) {
+        api->origin_count = 1;
+    } else if (l == NULL) {
+        api->origin_count = 0;
+    } else {
+        api->origin_count = l->count;
+    }
     api->origins = mem_alloc_array(api->origin_count + 1, sizeof(*api->origins));
     for (size_t i = 0; i < api->origin_count; i++) {
         struct slice origin = api->is_any_origin ? SLICE_LIT("*") : slice_cstr(l->items[i]);

@@ -82,7 +82,13 @@ static void put_name(struct json_out *o)
         buf_append_byte(o->out, ',');
         return;
     }
-    buf_append_cstr(o->out, f->open_array != NULL ? "]," : (f->has_field ? "," : ""));
+    const char *separator = "";
+    if (f->open_array != NULL) {
+        separator = "],";
+    } else if (f->has_field) {
+        separator = ",";
+    }
+    buf_append_cstr(o->out, separator);
     buf_printf(o->out, "\"%s\":", o->field->name);
     f->has_field = true;
     f->open_array = NULL;
@@ -255,7 +261,10 @@ static int number_feed(struct json_out *o, uint8_t c)
     top(o)->remaining--;
     int err = varint_feed(o, c, &done);
     if (err != 0 || !done) {
-        return err != 0 || top(o)->remaining > 0 ? err : ERR_MALFORMED;
+        if (err != 0 || top(o)->remaining > 0) {
+            return err;
+        }
+        return ERR_MALFORMED;
     }
     uint64_t v = varint_finish(o);
     switch (o->state) {

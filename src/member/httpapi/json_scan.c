@@ -266,7 +266,12 @@ static enum step in_literal(struct json_scan *s, uint8_t c)
         s->state = literal_text[at + 1] == 0 ? END_VALUE : s->state + 1;
         return STEP_CONTINUE;
     }
-    int which = at >= literal_offset[2] ? 2 : (at >= literal_offset[1] ? 1 : 0);
+    int which = 0;
+    if (at >= literal_offset[2]) {
+        which = 2;
+    } else if (at >= literal_offset[1]) {
+        which = 1;
+    }
     char context[48];
     (void)snprintf(context, sizeof(context), "in literal %s (expecting '%c')", literal_name[which],
                    literal_text[at]);

@@ -112,7 +112,9 @@ int db_replace_open(const struct driver_config *config, struct db_replace *out, 
         buf_printf(error, "this is the only member");
         err = ERR_NOT_FOUND;
     }
-    err = err != 0 ? err : check_db_not_ahead(&l, error);
+    if (err == 0) {
+        err = check_db_not_ahead(&l, error);
+    }
     (void)thread_role_set(before);
     if (err != 0) {
         db_replace_close(&l);
@@ -165,7 +167,10 @@ static int record_in_wal(struct db_replace *l, const struct raft_message *m, str
     if (err == 0 && (m->term > old->term || (m->term == old->term && old->vote == 0))) {
         err = wal_append(l->wal, NULL, 0, &hard);
     }
-    return err != 0 ? err : wal_append_snapshot(l->wal, &m->snapshot->meta);
+    if (err != 0) {
+        return err;
+    }
+    return wal_append_snapshot(l->wal, &m->snapshot->meta);
 }
 
 static int keep_old_file(const struct db_replace *l)
@@ -177,7 +182,9 @@ static int keep_old_file(const struct db_replace *l)
     if (err == 0 && env_exists(l->disk, from) && !(l->is_blank && env_exists(l->disk, to))) {
         err = l->disk->ops->rename(l->disk, from, to);
     }
-    err = err != 0 ? err : l->disk->ops->sync_dir(l->disk, dir);
+    if (err == 0) {
+        err = l->disk->ops->sync_dir(l->disk, dir);
+    }
     mem_free(dir);
     mem_free(to);
     mem_free(from);
@@ -196,8 +203,20 @@ int db_replace_install(struct db_replace *l, const struct raft_message *m, struc
     if (err == 0) {
         err = record_in_wal(l, m, v2_json, compat_rules(received.compat_version)->encoding);
     }
-    err = err != 0 ? err : keep_old_file(l);
-    err = err != 0 ? err : resync_marker_set(l->disk, l->data_dir, RESYNC_MARKER_NONE);
-    err = err != 0 ? err : snap_db_install(l->disk, l->snap_dir, meta->index);
-    return err != 0 ? err : snap_release_dbs(l->disk, l->snap_dir, meta->index);
+    if (err != 0) {
+        return err;
+    }
+    err = keep_old_file(l);
+    if (err != 0) {
+        return err;
+    }
+    err = resync_marker_set(l->disk, l->data_dir, RESYNC_MARKER_NONE);
+    if (err != 0) {
+        return err;
+    }
+    err = snap_db_install(l->disk, l->snap_dir, meta->index);
+    if (err != 0) {
+        return err;
+    }
+    return snap_release_dbs(l->disk, l->snap_dir, meta->index);
 }

@@ -198,11 +198,14 @@ static void record_rejection(struct resync *r, const struct net_response *a)
         buf_append(&reason, a->body.data, a->body.len < REASON_BYTES ? a->body.len : REASON_BYTES);
     }
     const char *reason_text = buf_cstr(&reason);
+    const char *hint = "";
+    if (a->status == 403) {
+        hint = " (or with --peer-allow-insecure-extensions)";
+    } else if (lacks_quorum) {
+        hint = WITHOUT_QUORUM;
+    }
     (void)snprintf(r->text, sizeof(r->text), "%s did not send its database: %.*s%s", urls->items[0],
-                   (int)strcspn(reason_text, "\n"), reason_text,
-                   a->status == 403 ? " (or with --peer-allow-insecure-extensions)"
-                   : lacks_quorum   ? WITHOUT_QUORUM
-                                    : "");
+                   (int)strcspn(reason_text, "\n"), reason_text, hint);
     buf_deinit(&reason);
 }
 

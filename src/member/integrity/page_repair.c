@@ -70,9 +70,12 @@ void page_repair_update_marker(struct page_repair *p)
         return; /* the directory may belong to another member by now */
     }
     bool has_unrepaired = core_db_corruption(core_of(p)).missing > 0;
-    enum resync_marker marker = core_is_diverged(core_of(p)) ? RESYNC_MARKER_DIVERGED
-                                : has_unrepaired             ? RESYNC_MARKER_CORRUPT
-                                                             : RESYNC_MARKER_NONE;
+    enum resync_marker marker = RESYNC_MARKER_NONE;
+    if (core_is_diverged(core_of(p))) {
+        marker = RESYNC_MARKER_DIVERGED;
+    } else if (has_unrepaired) {
+        marker = RESYNC_MARKER_CORRUPT;
+    }
     if (!p->is_writing_marker && marker != p->marker &&
         env_mono_ms(env_of(p)) >= p->marker_retry_ms) {
         p->is_writing_marker = true;
@@ -150,7 +153,12 @@ static void on_response(void *arg, const struct net_response *a)
         round_end(p);
         return;
     }
-    int err = a->err != 0 ? a->err : (a->status == 200 ? 0 : ERR_NOT_FOUND);
+    int err = ERR_NOT_FOUND;
+    if (a->err != 0) {
+        err = a->err;
+    } else if (a->status == 200) {
+        err = 0;
+    }
     if (err == 0) {
         err = repair_leaf(p, a->body);
         p->rejected += err != 0;

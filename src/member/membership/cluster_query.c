@@ -316,7 +316,10 @@ static void on_version_response(struct cluster_query *j, const struct cluster_qu
 {
     const struct member *m = version_target(j);
     struct member_version_info *a = &j->peer_versions[j->member];
-    int err = r->err != 0 ? r->err : member_versions_parse(r->body, &a->versions);
+    int err = r->err;
+    if (err == 0) {
+        err = member_versions_parse(r->body, &a->versions);
+    }
     if (err == 0) {
         a->is_known = true;
         version_next(j);

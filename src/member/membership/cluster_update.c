@@ -35,7 +35,10 @@ static int decode_version_set(struct slice body, struct cluster_update *out)
             text = s.bytes;
         }
     }
-    return s.err != 0 ? s.err : parse_version(text, out);
+    if (s.err != 0) {
+        return s.err;
+    }
+    return parse_version(text, out);
 }
 
 /* Attributes{1: name, 2: client URLs} */
@@ -69,7 +72,10 @@ static int decode_attr_set(struct slice body, struct cluster_update *out)
             attributes = s.bytes;
         }
     }
-    return s.err != 0 ? s.err : decode_attributes(attributes, out);
+    if (s.err != 0) {
+        return s.err;
+    }
+    return decode_attributes(attributes, out);
 }
 
 int cluster_update_from_internal(const struct wire_internal *r, struct cluster_update *out)

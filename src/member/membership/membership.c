@@ -307,7 +307,10 @@ int membership_conf_change_check(const struct membership *ms, const struct raft_
         err = check_context(ms, cc, &c, max_learners);
     }
     member_context_deinit(&c);
-    return err != 0 ? err : membership_limits_check(ms, cc);
+    if (err != 0) {
+        return err;
+    }
+    return membership_limits_check(ms, cc);
 }
 
 static enum member_effect apply_context(struct membership *ms, const struct raft_conf_change *cc,

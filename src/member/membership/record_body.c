@@ -28,7 +28,10 @@ static int two_fields(struct slice in, struct slice *first, struct slice *second
 int record_range_decode(struct slice body, struct slice *from, struct slice *to)
 {
     int err = two_fields(body, from, to);
-    return err == 0 && from->len == 0 ? ERR_MALFORMED : err;
+    if (err == 0 && from->len == 0) {
+        return ERR_MALFORMED;
+    }
+    return err;
 }
 
 void record_body_add(struct buf *out, struct slice key, struct slice value)
@@ -60,9 +63,15 @@ int record_body_next(struct slice *rest, struct slice *key, struct slice *value)
 {
     struct slice record;
     int err = next_message(rest, &record);
-    if (err == 0) {
-        err = two_fields(record, key, value);
-        err = err == 0 && key->len == 0 ? ERR_MALFORMED : err;
+    if (err != 0) {
+        return err;
+    }
+    err = two_fields(record, key, value);
+    if (err != 0) {
+        return err;
+    }
+    if (key->len == 0) {
+        err = ERR_MALFORMED;
     }
     return err;
 }

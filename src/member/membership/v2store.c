@@ -301,7 +301,9 @@ static int walk(struct walker *w, struct slice json)
     }
     buf_deinit(&key);
     int err = json_end(&w->r);
-    err = err != 0 ? err : check_members(w);
+    if (err == 0) {
+        err = check_members(w);
+    }
     for (int i = 0; i < PATH_MAX_NAMES; i++) {
         buf_deinit(&w->path[i]);
     }

@@ -18,9 +18,12 @@ static void collect_alarms(struct core *core, struct condition_set *set)
     const struct apply *state = core_apply(core);
     for (size_t i = 0; i < apply_alarm_count(state); i++) {
         struct schema_alarm alarm = apply_alarm_at(state, i);
-        enum condition_id id = alarm.type == SCHEMA_ALARM_NOSPACE   ? CONDITION_ALARM_NOSPACE
-                               : alarm.type == SCHEMA_ALARM_CORRUPT ? CONDITION_ALARM_CORRUPT
-                                                                    : CONDITION_ALARM_UNKNOWN;
+        enum condition_id id = CONDITION_ALARM_UNKNOWN;
+        if (alarm.type == SCHEMA_ALARM_NOSPACE) {
+            id = CONDITION_ALARM_NOSPACE;
+        } else if (alarm.type == SCHEMA_ALARM_CORRUPT) {
+            id = CONDITION_ALARM_CORRUPT;
+        }
         condition_raise(set, id, "for member %" PRIx64, alarm.member_id);
     }
 }

@@ -10,6 +10,17 @@
 #include "base/log.h"
 #include "base/url.h"
 
+static enum error_cause tcp_cause_of(int err)
+{
+    switch (err) {
+    case ERR_EXISTS: return CAUSE_PORT_IN_USE;
+    case ERR_NO_ADDRESS: return CAUSE_NO_SUCH_ADDRESS;
+    case ERR_ACCESS: return CAUSE_PORT_PRIVILEGED;
+    case ERR_INVALID: return CAUSE_PORT_INVALID;
+    default: return CAUSE_NONE;
+    }
+}
+
 static int bind_failed(const struct node_config *c, int err, const char *addr, struct buf *error)
 {
     bool is_unix = strncmp(addr, "unix:", 5) == 0;
@@ -19,13 +30,7 @@ static int bind_failed(const struct node_config *c, int err, const char *addr, s
     } else {
         buf_append_cstr(error, err_text(err));
     }
-    error_facts_set(is_unix                 ? CAUSE_NONE
-                    : err == ERR_EXISTS     ? CAUSE_PORT_IN_USE
-                    : err == ERR_NO_ADDRESS ? CAUSE_NO_SUCH_ADDRESS
-                    : err == ERR_ACCESS     ? CAUSE_PORT_PRIVILEGED
-                    : err == ERR_INVALID    ? CAUSE_PORT_INVALID
-                                            : CAUSE_NONE,
-                    addr);
+    error_facts_set(is_unix ? CAUSE_NONE : tcp_cause_of(err), addr);
     return err;
 }
 
@@ -173,7 +178,10 @@ static int listen_clients(struct node *n, struct buf *error)
     lo.handlers = httpapi_metrics_handlers(n->httpapi, &lo.handler_count);
     lo.http_filter = httpapi_metrics_filter;
     lo.http_extra_headers = NULL;
-    return err == 0 ? listen_urls(c, net, &c->metrics_urls, &lo, NULL, error) : err;
+    if (err != 0) {
+        return err;
+    }
+    return listen_urls(c, net, &c->metrics_urls, &lo, NULL, error);
 }
 
 int node_listen(struct node *n, struct buf *error)

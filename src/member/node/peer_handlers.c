@@ -152,7 +152,9 @@ struct resync_job {
 
 static void resync_respond(struct resync_job *p, int err)
 {
-    err = err != 0 ? err : driver_serve_resync(p->driver, p->resync.id, p->resync.min_index);
+    if (err == 0) {
+        err = driver_serve_resync(p->driver, p->resync.id, p->resync.min_index);
+    }
     if (err != 0) {
         peer_request_fail(p->request, err);
     } else {

@@ -218,7 +218,10 @@ static int frame_read(struct peer_decoder *d, struct slice frame)
     }
     if (d->channel == PEER_CHANNEL_MSGAPP && frame.data[0] == FRAME_ENTRIES) {
         int err = entries_read(d, frame);
-        return err != 0 ? err : deliver(d, frame);
+        if (err != 0) {
+            return err;
+        }
+        return deliver(d, frame);
     }
     size_t header_len = d->channel == PEER_CHANNEL_MSGAPP ? 1 + LEN_BYTES : LEN_BYTES;
     int err = peer_message_decode(slice_skip(frame, header_len), &d->message);
@@ -228,7 +231,10 @@ static int frame_read(struct peer_decoder *d, struct slice frame)
     if (err == ERR_UNSUPPORTED || (err == 0 && is_link_heartbeat(&d->message.m))) {
         return 0;
     }
-    return err != 0 ? err : deliver(d, frame);
+    if (err != 0) {
+        return err;
+    }
+    return deliver(d, frame);
 }
 
 /* Decodes all complete frames. *out_used is their total size. */
@@ -267,7 +273,10 @@ int peer_decoder_feed(struct peer_decoder *d, struct slice bytes)
     int err = 0;
     if (d->partial.len == 0) {
         err = frames_read(d, bytes, &used);
-        return err != 0 ? err : buffer_partial(d, slice_skip(bytes, used));
+        if (err != 0) {
+            return err;
+        }
+        return buffer_partial(d, slice_skip(bytes, used));
     }
     err = buffer_partial(d, bytes);
     if (err == 0) {

@@ -255,7 +255,10 @@ static int fields_scan(struct slice in, struct peer_decoded *d, struct raw *raw)
         default: break;
         }
     }
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 /* Moves the only entry of a ReadIndex into the context. */

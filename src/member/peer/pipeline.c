@@ -40,9 +40,12 @@ static void post_failed(struct peer_pipe *pipe, int err)
     p->pipeline.retry_ms = now_of(p) + PEER_REDIAL_MIN_MS;
     peer_report_add(p->transport, p->id, PEER_REPORT_UNREACHABLE);
     bool has_no_response = pipe->client != NULL && !pipe->has_response;
-    const char *reason = err == ERR_REJECTED ? pipe->rejection
-                         : has_no_response   ? peer_no_response_reason(p, pipe->client, err)
-                                             : "";
+    const char *reason = "";
+    if (err == ERR_REJECTED) {
+        reason = pipe->rejection;
+    } else if (has_no_response) {
+        reason = peer_no_response_reason(p, pipe->client, err);
+    }
     peer_deactivate_with_reason(p, "post", err, reason);
     peer_url_failed(p, pipe->url);
     pipe_close(pipe);

@@ -76,7 +76,9 @@ static int message_deliver(struct post_in *in)
         err = ERR_INVALID; /* a MsgSnap must arrive with its database */
     } else {
         err = peer_decoded_copy_data(&d, buf_slice(&in->body));
-        err = err != 0 ? err : peer_deliver(in->transport, &d.m);
+        if (err == 0) {
+            err = peer_deliver(in->transport, &d.m);
+        }
     }
     peer_decoded_deinit(&d);
     return err;

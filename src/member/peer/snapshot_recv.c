@@ -56,7 +56,10 @@ static int write_chunk(struct snap_in *in)
         err = snap_db_begin(&in->writer, t->env->disk, t->snap_dir, in->tmp_random);
         in->is_begun = err == 0;
     }
-    return err != 0 ? err : snap_db_write(&in->writer, buf_slice(&in->writing));
+    if (err != 0) {
+        return err;
+    }
+    return snap_db_write(&in->writer, buf_slice(&in->writing));
 }
 
 static void commit(struct snap_in *in)
@@ -243,9 +246,13 @@ static const char *header_check(struct snap_in *in)
 {
     const struct peer_transport *t = in->transport;
     const struct raft_message *m = &in->message.m;
-    return m->to != t->local_id                     ? "cannot process message to mismatch member"
-           : t->events->is_removed(t->arg, m->from) ? "cannot process message from removed member"
-                                                    : NULL;
+    if (m->to != t->local_id) {
+        return "cannot process message to mismatch member";
+    }
+    if (t->events->is_removed(t->arg, m->from)) {
+        return "cannot process message from removed member";
+    }
+    return NULL;
 }
 
 static void header_decode(struct snap_in *in)

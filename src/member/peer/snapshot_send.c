@@ -63,9 +63,13 @@ static bool has_read_failed(const struct snap_out *out)
 static const char *failure_text(struct snap_out *out, int err)
 {
     if (out->status == 0) {
-        return out->is_canceled       ? "a new term has started"
-               : has_read_failed(out) ? err_text(err)
-                                      : peer_no_response_reason(out->peer, out->client, err);
+        if (out->is_canceled) {
+            return "a new term has started";
+        }
+        if (has_read_failed(out)) {
+            return err_text(err);
+        }
+        return peer_no_response_reason(out->peer, out->client, err);
     }
     out->reason[strcspn(out->reason, "\r\n")] = 0;
     return out->reason[0] != 0 ? out->reason : "the peer rejected the snapshot";

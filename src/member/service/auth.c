@@ -79,7 +79,10 @@ static int fields_decode(const struct auth_rpc *rpc, struct slice msg, struct fi
             err = field_store(rpc, &s, f);
         }
     }
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 static int fields_encode(const struct auth_rpc *rpc, const struct fields *f, struct buf *out)

@@ -80,7 +80,10 @@ int service_identify_pinned(struct grpc_call *call, struct pinned_user *pin, str
     if (err == 0) {
         client_quota_set_identity(grpc_call_quota(call), out->user, true);
     }
-    return err != 0 || pin == NULL ? err : standby_check_keys(s); /* long-lived calls send keys */
+    if (err != 0 || pin == NULL) {
+        return err;
+    }
+    return standby_check_keys(s); /* long-lived calls send keys */
 }
 
 /* The core authenticates reads. This only assigns the connection to its user's quota, once. */

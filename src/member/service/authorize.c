@@ -65,7 +65,10 @@ static int recheck_permissions(struct service_call *sc, struct auth_info *out_id
         wire_txn_req_decode(sc->proposal.body, &sc->arena, &sc->txn) != 0) {
         err = ERR_RPC_TOO_MANY_REQUESTS; /* it decoded before, so memory is low */
     }
-    return err != 0 ? err : check_permissions(sc, out_identity);
+    if (err != 0) {
+        return err;
+    }
+    return check_permissions(sc, out_identity);
 }
 
 /* One ReadIndex releases many requests in one loop iteration. Those of anonymous callers are not
@@ -102,7 +105,9 @@ static void on_read_index(struct core_request *r)
     if (err == 0 && is_verdict_final(sc, parked)) {
         err = parked->verdict;
     }
-    err = err != 0 ? err : recheck_permissions(sc, &identity);
+    if (err == 0) {
+        err = recheck_permissions(sc, &identity);
+    }
     if (err == 0) {
         submit(sc, &identity);
     } else {

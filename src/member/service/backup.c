@@ -32,7 +32,9 @@ static void on_message(struct grpc_call *call, struct slice msg)
     uint64_t wants_revision;
     uint64_t requests = 0;
     int err = service_varint_field(msg, 1, &wants_revision);
-    err = err != 0 ? err : service_varint_field(msg, 2, &requests);
+    if (err == 0) {
+        err = service_varint_field(msg, 2, &requests);
+    }
     if (err != 0) {
         service_reject_malformed(call, err);
     } else if (!service_authorize(call, SERVICE_ANY_USER)) {

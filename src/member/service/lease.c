@@ -30,7 +30,10 @@ static void propose(struct grpc_call *call, uint32_t which, const struct buf *bo
 static int decode_two_varints(struct slice msg, uint64_t *one, uint64_t *two)
 {
     int err = service_varint_field(msg, 1, one);
-    return err == 0 ? service_varint_field(msg, 2, two) : err;
+    if (err != 0) {
+        return err;
+    }
+    return service_varint_field(msg, 2, two);
 }
 
 /* ---- LeaseGrant and LeaseRevoke ---- */

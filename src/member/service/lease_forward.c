@@ -204,7 +204,9 @@ static void handle_leader_response(struct lease_forward *fwd, struct slice body)
 {
     struct service_lease l;
     int err = fwd->q.is_renewal ? 0 : service_bytes_field(body, 1, &body);
-    err = err == 0 ? response_decode(body, fwd->q.id, &l) : err;
+    if (err == 0) {
+        err = response_decode(body, fwd->q.id, &l);
+    }
     if (err != 0) {
         retry_later(fwd);
     } else if (fwd->q.wants_keys) {
@@ -378,7 +380,10 @@ static int check_permissions(const struct lease_forward *fwd, uint64_t now_ms)
     if (err == 0) {
         err = core_auth_check_authenticated(s->core, &identity);
     }
-    return err == 0 ? apply_authorize_lease_write(core_apply(s->core), &identity, fwd->q.id) : err;
+    if (err != 0) {
+        return err;
+    }
+    return apply_authorize_lease_write(core_apply(s->core), &identity, fwd->q.id);
 }
 
 static void authorize_and_send(struct lease_forward *fwd, const struct strv *urls, uint64_t now_ms)

@@ -474,7 +474,10 @@ static int req_decode(struct slice msg, uint32_t options_field, struct password_
             r.text[s.field] = s.bytes;
         }
     }
-    err = err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    err = s.err;
     if (err == 0) {
         *out = r;
     }

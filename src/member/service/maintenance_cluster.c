@@ -152,8 +152,10 @@ static int downgrade_check(const struct service *s, uint64_t action, struct slic
     if (err == 0 && semver_is_none(core_cluster_version(s->core))) {
         err = ERR_RPC_DOWNGRADE_NO_CLUSTER_VERSION;
     }
-    return err == 0 && action != DOWNGRADE_CANCEL && out->major != 3 ? ERR_RPC_DOWNGRADE_INVALID
-                                                                     : err;
+    if (err == 0 && action != DOWNGRADE_CANCEL && out->major != 3) {
+        return ERR_RPC_DOWNGRADE_INVALID;
+    }
+    return err;
 }
 
 void downgrade_on_message(struct grpc_call *call, struct slice msg)

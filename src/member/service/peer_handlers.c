@@ -45,7 +45,10 @@ static int check_root_token(struct service *s, struct slice token)
     };
     struct auth_info identity;
     int err = core_auth_identify(s->core, &caller, env_mono_ms(env), &identity);
-    return err != 0 ? err : core_auth_check_root(s->core, &identity);
+    if (err != 0) {
+        return err;
+    }
+    return core_auth_check_root(s->core, &identity);
 }
 
 void service_peer_promote(struct service *s, uint64_t id, struct slice token, bool is_from_member,

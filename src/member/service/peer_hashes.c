@@ -8,7 +8,10 @@ static void on_response(void *user, const struct service_peer_response *r)
     struct peer_hash *p = user;
     ensure(p->handle != NULL && p->owner->pending > 0);
     p->handle = NULL;
-    p->err = r->err != 0 ? r->err : member_hash_response_parse(r->status, r->body, &p->hash);
+    p->err = r->err;
+    if (p->err == 0) {
+        p->err = member_hash_response_parse(r->status, r->body, &p->hash);
+    }
     p->has_no_live_key = r->err == 0 && p->err == ERR_AGAIN;
     p->owner->pending--;
     p->owner->on_hash(p->owner, p);

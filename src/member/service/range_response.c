@@ -244,28 +244,39 @@ static int recheck(struct range_source *rs)
     }
     rs->auth_epoch = sc->service->rechecks.epoch;
     int err = service_identify_pinned(rs->call, &rs->pin, &identity);
-    return err != 0 ? err
-                    : core_auth_check_read(sc->service->core, &identity, sc->range.key,
-                                           sc->range.range_end);
+    if (err != 0) {
+        return err;
+    }
+    return core_auth_check_read(sc->service->core, &identity, sc->range.key, sc->range.range_end);
 }
 
 static int source_pull(struct grpc_source *src, uint8_t *dst, size_t max, size_t *out_n)
 {
     struct range_source *rs = container_of(src, struct range_source, source);
     struct mvcc_sink out = {.data = dst, .cap = max};
-    int err = rs->is_reading      ? ERR_AGAIN
-              : rs->is_plan_ended ? ERR_RPC_READ_HOLD_EXPIRED
-                                  : rs->job_err;
-    err = err == 0 ? recheck(rs) : err;
-    if (err == 0) {
-        rs->head_offset +=
-            copy_some(&out, rs->head.data + rs->head_offset, rs->head.len - rs->head_offset);
-        err = pull_plan(rs, &out);
+    int err;
+    if (rs->is_reading) {
+        err = ERR_AGAIN;
+    } else if (rs->is_plan_ended) {
+        err = ERR_RPC_READ_HOLD_EXPIRED;
+    } else {
+        err = rs->job_err;
     }
+    if (err != 0) {
+        goto out;
+    }
+    err = recheck(rs);
+    if (err != 0) {
+        goto out;
+    }
+    rs->head_offset +=
+        copy_some(&out, rs->head.data + rs->head_offset, rs->head.len - rs->head_offset);
+    err = pull_plan(rs, &out);
     if (err == 0 && rs->is_kvs_done) {
         rs->trailer_offset +=
             copy_some(&out, rs->trailer + rs->trailer_offset, rs->trailer_len - rs->trailer_offset);
     }
+out:
     if (out.len > 0) {
         hold_timer_restart(rs);
     }

@@ -71,8 +71,13 @@ int service_check_watcher(struct service *s, const struct auth_info *identity,
     if (i == NULL) {
         return 0; /* it was canceled */
     }
-    struct slice end = i->is_single     ? SLICE_NULL
-                       : i->is_open_end ? SLICE_LIT("\0")
-                                        : slice_make(i->bytes + i->key_len, i->end_len);
+    struct slice end;
+    if (i->is_single) {
+        end = SLICE_NULL;
+    } else if (i->is_open_end) {
+        end = SLICE_LIT("\0");
+    } else {
+        end = slice_make(i->bytes + i->key_len, i->end_len);
+    }
     return core_auth_check_read(s->core, identity, slice_make(i->bytes, i->key_len), end);
 }

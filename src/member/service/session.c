@@ -407,7 +407,9 @@ static void authorize_wait(struct session *session)
     struct auth_info identity;
     recheck_mark_current(s, &session->recheck);
     int err = service_identify_pinned(session->call, &session->pin, &identity);
-    err = err == 0 ? service_check_watcher(s, &identity, &session->watcher) : err;
+    if (err == 0) {
+        err = service_check_watcher(s, &identity, &session->watcher);
+    }
     if (err == 0 && session->owns_key) {
         err = core_auth_check_write(s->core, &identity, buf_slice(&session->key));
     }

@@ -265,7 +265,10 @@ static int recheck(struct snapshot *sn)
     }
     sn->auth_epoch = sn->service->rechecks.epoch;
     int err = service_identify_pinned(sn->call, &sn->pin, &identity);
-    return err != 0 ? err : core_auth_check_root(core, &identity);
+    if (err != 0) {
+        return err;
+    }
+    return core_auth_check_root(core, &identity);
 }
 
 static void send_some(struct snapshot *sn)

@@ -633,7 +633,10 @@ static void on_recheck(struct recheck *r, size_t *budget)
         struct client_watch *cw = LIST_ENTRY(list_first(all), struct client_watch, w.in_stream);
         list_remove(&cw->w.in_stream);
         list_push_back(all, &cw->w.in_stream);
-        int denial = err != 0 ? err : service_check_watcher(s, &identity, &cw->w);
+        int denial = err;
+        if (denial == 0) {
+            denial = service_check_watcher(s, &identity, &cw->w);
+        }
         if (denial != 0 && watch_revoke(wc, cw, denial)) {
             return;
         }

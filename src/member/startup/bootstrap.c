@@ -134,7 +134,9 @@ static int plan_write(struct startup *st, const char *token)
     struct membership members;
     membership_init(&members);
     int err = initial_cluster_parse(st->member->initial_cluster, &ic, st->error);
-    err = err != 0 ? err : initial_cluster_members(&ic, token, &members, st->error);
+    if (err == 0) {
+        err = initial_cluster_members(&ic, token, &members, st->error);
+    }
     if (err == 0) {
         const struct machine_status status = {
             .name = slice_cstr(st->member->name),
@@ -167,7 +169,9 @@ static int stage(struct startup *st, const char *token)
         buf_printf(st->error, "cannot create %s: ", file);
         env_disk_error(s->disk, st->error);
     }
-    err = err != 0 ? err : plan_write(st, token);
+    if (err == 0) {
+        err = plan_write(st, token);
+    }
     if (err == 0) {
         struct restore_conf conf =
             restore_conf_make(s->disk, s->append_errno, st->member->pin, st->member->name);

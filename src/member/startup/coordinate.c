@@ -456,9 +456,11 @@ static int markers_await(struct manual_restore *m)
             silence_describe(st, p, &silent);
         }
     }
-    m->silent_since_ms = !has_silent               ? 0
-                         : m->silent_since_ms != 0 ? m->silent_since_ms
-                                                   : env_mono_ms(st->env);
+    if (!has_silent) {
+        m->silent_since_ms = 0;
+    } else if (m->silent_since_ms == 0) {
+        m->silent_since_ms = env_mono_ms(st->env);
+    }
     if (names.len > 0) {
         buf_printf(&st->reason, "Waiting for %s. Run on each: cairnctl rejoin %" PRIx64 "%s",
                    buf_cstr(&names), m->marker.cluster_id, buf_cstr(&silent));
@@ -468,7 +470,10 @@ static int markers_await(struct manual_restore *m)
     }
     buf_deinit(&names);
     buf_deinit(&silent);
-    return err != 0 ? err : manual_wait(m);
+    if (err != 0) {
+        return err;
+    }
+    return manual_wait(m);
 }
 
 static int resolve(struct manual_restore *m)
@@ -477,7 +482,10 @@ static int resolve(struct manual_restore *m)
     /* The cluster is down now, so a repository that has failed before gets no second timeout. */
     int err =
         m->st->facts.repo == STARTUP_REPO_UNREACHABLE ? 0 : repository_retry(m, repository_read);
-    return err != 0 ? err : manual_source_resolve(m);
+    if (err != 0) {
+        return err;
+    }
+    return manual_source_resolve(m);
 }
 
 /* Data that is not from the backup becomes a child of the timeline that it replaces. */
@@ -741,9 +749,13 @@ int manual_restore_run(const struct manual_restore_options *o, struct buf *error
 {
     struct manual_restore m;
     int err = manual_open(&m, o, error);
-    err = err != 0 ? err : manual_poll(&m);
+    if (err == 0) {
+        err = manual_poll(&m);
+    }
     m.facts.is_observed = true;
-    err = err != 0 ? err : commit_reach(&m);
+    if (err == 0) {
+        err = commit_reach(&m);
+    }
     if (err == 0 && !o->is_dry_run && (err = manual_votes_await(&m, SIZE_MAX)) == 0) {
         finish(&m);
     }

@@ -34,7 +34,9 @@ static bool self_read(const struct restore_staging *dirs, struct member *out)
     struct bolt_tx *tx;
     member_init(out);
     int err = wal_read_metadata(&options, &ids);
-    err = err != 0 ? err : bolt_open_readonly(dirs->disk, db, NULL, &tx);
+    if (err == 0) {
+        err = bolt_open_readonly(dirs->disk, db, NULL, &tx);
+    }
     if (err == 0) {
         out->id = ids.node_id;
         err = schema_bucket_walk(tx, SCHEMA_MEMBERS, member_select, out);
@@ -119,19 +121,31 @@ static int wal_take(const struct restore_staging *dirs)
     char *to = data_dir_path(dirs->data_dir, DATA_DIR_SEPARATE_WAL);
     struct strv names = {0};
     int err = env_mkdir_all(disk, to, DIR_MODE);
-    err = err != 0 ? err : env_mkdir_all(disk, dirs->wal_dir, DIR_MODE);
-    err = err != 0 ? err : env_list_names(disk, dirs->wal_dir, &names);
+    if (err != 0) {
+        goto out;
+    }
+    err = env_mkdir_all(disk, dirs->wal_dir, DIR_MODE);
+    if (err != 0) {
+        goto out;
+    }
+    err = env_list_names(disk, dirs->wal_dir, &names);
     for (size_t i = 0; err == 0 && i < names.count; i++) {
         if (strstr(names.items[i], ".wal") != NULL) {
             char *segment = env_path_join(dirs->wal_dir, names.items[i]);
             err = restore_wal_copy(disk, dirs->wal_dir, to, names.items[i]);
-            err = err != 0 ? err : disk->ops->unlink(disk, segment);
+            if (err == 0) {
+                err = disk->ops->unlink(disk, segment);
+            }
             mem_free(segment);
         }
     }
+out:
     strv_deinit(&names);
     mem_free(to);
-    return err != 0 ? err : disk->ops->sync_dir(disk, dirs->wal_dir);
+    if (err != 0) {
+        return err;
+    }
+    return disk->ops->sync_dir(disk, dirs->wal_dir);
 }
 
 int startup_set_aside(const struct restore_staging *dirs, const char *prefix, const char *suffix,
@@ -146,11 +160,27 @@ int startup_set_aside(const struct restore_staging *dirs, const char *prefix, co
     }
     char *parent = env_path_dir(buf_cstr(&aside));
     int err = dirs->wal_dir[0] != '\0' ? wal_take(dirs) : 0;
-    err = err != 0 ? err : env_mkdir_all(disk, parent, DIR_MODE);
-    err = err != 0 ? err : disk->ops->sync_dir(disk, dirs->data_dir);
-    err = err != 0 ? err : disk->ops->rename(disk, member, buf_cstr(&aside));
-    err = err != 0 ? err : disk->ops->sync_dir(disk, parent);
-    err = err != 0 ? err : disk->ops->sync_dir(disk, dirs->data_dir);
+    if (err != 0) {
+        goto out;
+    }
+    err = env_mkdir_all(disk, parent, DIR_MODE);
+    if (err != 0) {
+        goto out;
+    }
+    err = disk->ops->sync_dir(disk, dirs->data_dir);
+    if (err != 0) {
+        goto out;
+    }
+    err = disk->ops->rename(disk, member, buf_cstr(&aside));
+    if (err != 0) {
+        goto out;
+    }
+    err = disk->ops->sync_dir(disk, parent);
+    if (err != 0) {
+        goto out;
+    }
+    err = disk->ops->sync_dir(disk, dirs->data_dir);
+out:
     if (err != 0) {
         buf_printf(error, "cannot move the old data of this member to %s: ", buf_cstr(&aside));
         env_disk_error(disk, error);

@@ -75,8 +75,14 @@ int manual_poll(struct manual_restore *m)
             const struct machine_status *s = &st->peers[i].status;
             m->unlinked_revision = u64_max(m->unlinked_revision, st->peers[i].unlinked_revision);
             err = machines_add(st, s->plan.members);
-            err = err != 0 ? err : machines_add(st, s->voters);
-            err = err != 0 ? err : machines_add(st, s->learners);
+            if (err != 0) {
+                return err;
+            }
+            err = machines_add(st, s->voters);
+            if (err != 0) {
+                return err;
+            }
+            err = machines_add(st, s->learners);
         }
     }
     return err;
@@ -386,8 +392,12 @@ int manual_votes_await(struct manual_restore *m, size_t count)
         buf_clear(&voters);
         err = manual_poll(m);
         votes_count(m, count, ++polls > RESTART_POLLS, &voters);
-        err = err != 0 ? err : marker_check(m);
-        err = err != 0 ? err : quorum_check(m, m->st->peers);
+        if (err == 0) {
+            err = marker_check(m);
+        }
+        if (err == 0) {
+            err = quorum_check(m, m->st->peers);
+        }
     } while (err == 0 && m->st->reason.len > 0 && (err = manual_wait(m)) == 0);
     if (err == 0) {
         manual_print(m, "Cluster %" PRIx64 " is running with the voters %s.", m->marker.cluster_id,
@@ -459,16 +469,27 @@ int manual_restore_cancel(const struct manual_restore_options *o, struct buf *er
 {
     struct manual_restore m;
     int err = manual_open(&m, o, error);
-    err = err != 0 ? err : manual_poll(&m);
-    err = err != 0 ? err : cancel_record(&m);
-    if (err == 0) {
-        manual_print(&m,
-                     "Canceled the restore %" PRIx64
-                     ". Each machine returns to its previous state when it reaches this one.",
-                     m.marker.cluster_id);
-        err = m.st->peers[0].state == STARTUP_PEER_UNREACHABLE ? manual_server_start(&m) : 0;
+    if (err != 0) {
+        goto out;
     }
-    err = err != 0 ? err : server_await(&m, false);
+    err = manual_poll(&m);
+    if (err != 0) {
+        goto out;
+    }
+    err = cancel_record(&m);
+    if (err != 0) {
+        goto out;
+    }
+    manual_print(&m,
+                 "Canceled the restore %" PRIx64
+                 ". Each machine returns to its previous state when it reaches this one.",
+                 m.marker.cluster_id);
+    err = m.st->peers[0].state == STARTUP_PEER_UNREACHABLE ? manual_server_start(&m) : 0;
+    if (err != 0) {
+        goto out;
+    }
+    err = server_await(&m, false);
+out:
     manual_close(&m);
     return err;
 }
@@ -534,8 +555,11 @@ static int rejoin_mark(struct manual_restore *m, const struct startup_peer *peer
         return ERR_EXISTS;
     }
     int err = manual_space_check(m, offered.data_bytes);
-    if (err != 0 || !manual_is_undecided(m)) {
-        return err != 0 ? err : manual_marker_save(m);
+    if (err != 0) {
+        return err;
+    }
+    if (!manual_is_undecided(m)) {
+        return manual_marker_save(m);
     }
     /* Only this machine can release its followers. The cancel is last, to outlive the marker. */
     const struct restore_marker joined = m->marker;
@@ -566,8 +590,11 @@ static int rejoin(struct manual_restore *m, uint64_t cluster_id)
     int err = manual_poll(m);
     const struct startup_peer *peer = rejoin_peer_find(st, listed, cluster_id),
                               *self = &st->peers[0];
-    if (err != 0 || peer == NULL) {
-        return err != 0 ? err : rejoin_unknown(st, cluster_id);
+    if (err != 0) {
+        return err;
+    }
+    if (peer == NULL) {
+        return rejoin_unknown(st, cluster_id);
     }
     m->marker = restore_marker_make(cluster_id, peer->name);
     err = rejoin_check(m, peer);
@@ -578,8 +605,11 @@ static int rejoin(struct manual_restore *m, uint64_t cluster_id)
     if (err == 0 && self->status.position.cluster_id != cluster_id) {
         err = manual_server_start(m);
     }
-    if (err != 0 || peer->live.url != NULL) {
-        return err != 0 ? err : manual_votes_await(m, 1);
+    if (err != 0) {
+        return err;
+    }
+    if (peer->live.url != NULL) {
+        return manual_votes_await(m, 1);
     }
     err = server_await(m, true);
     if (err == 0) {
@@ -597,7 +627,9 @@ int manual_restore_rejoin(const struct manual_restore_options *o, uint64_t clust
     struct manual_restore m;
     ensure(cluster_id != 0);
     int err = manual_open(&m, o, error);
-    err = err != 0 ? err : rejoin(&m, cluster_id);
+    if (err == 0) {
+        err = rejoin(&m, cluster_id);
+    }
     manual_close(&m);
     return err;
 }

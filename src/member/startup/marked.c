@@ -81,7 +81,9 @@ static void marker_rewrite(struct startup *st, struct restore_markers *found)
     struct env_file *lock = NULL;
     struct buf cause = BUF_INIT;
     int err = restore_markers_lock(&st->staging, &lock, &cause);
-    err = err != 0 ? err : restore_markers_load(&st->staging, found, &cause);
+    if (err == 0) {
+        err = restore_markers_load(&st->staging, found, &cause);
+    }
     restore_markers_put(found, &st->marker);
     if (err == 0 && restore_markers_save(&st->staging, found, &cause) == 0) {
         log_warn("wrote the restore marker again; a volume was probably mounted over it");
@@ -217,7 +219,10 @@ static int data_replace(struct startup *st, bool installs)
     buf_deinit(&prefix);
     if (err == 0 && installs) {
         err = startup_leftovers_remove(&dirs, st->error);
-        err = err != 0 ? err : restore_staging_install(&dirs, st->error);
+        if (err != 0) {
+            return err;
+        }
+        err = restore_staging_install(&dirs, st->error);
     }
     return err;
 }

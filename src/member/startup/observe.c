@@ -153,8 +153,15 @@ static int writable_check(struct startup *st, const char *dir)
     char *path = env_path_join(dir, ".touch");
     bool existed = env_exists(disk, dir);
     int err = env_mkdir_all(disk, dir, DIR_MODE);
-    err = err != 0 ? err : env_write_file(disk, path, SLICE_LIT("\n"), FILE_MODE);
-    err = err != 0 ? err : disk->ops->unlink(disk, path);
+    if (err != 0) {
+        goto out;
+    }
+    err = env_write_file(disk, path, SLICE_LIT("\n"), FILE_MODE);
+    if (err != 0) {
+        goto out;
+    }
+    err = disk->ops->unlink(disk, path);
+out:
     if (err != 0) {
         buf_printf(st->error, "cannot write to the directory %s: ", dir);
         env_disk_error(disk, st->error);
@@ -229,7 +236,10 @@ int startup_observe(struct startup *st)
         return 0;
     }
     int err = st->net != NULL ? 0 : restore_staging_clear(&st->staging, st->error);
-    err = err != 0 ? err : startup_listen(st);
+    if (err != 0) {
+        return err;
+    }
+    err = startup_listen(st);
     if (err == 0) {
         observe_with_join_list(st);
     }

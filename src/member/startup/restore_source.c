@@ -311,7 +311,9 @@ static int disk_replay(struct manual_restore *m, const struct offline_member_dir
     struct wal_replay_result result;
     int err =
         offline_member_copy(st->env, from, copy, member->log_bytes, m->options->clone, st->error);
-    err = err != 0 ? err : wal_replay_run(&replay, &result, st->error);
+    if (err == 0) {
+        err = wal_replay_run(&replay, &result, st->error);
+    }
     if (err == 0 && ((err = from->disk->ops->rename(from->disk, db, m->file)) != 0 ||
                      (err = env_remove_all(from->disk, copy)) != 0)) {
         buf_printf(st->error, "cannot write %s: ", m->file);
@@ -354,8 +356,17 @@ static int disk_read(struct manual_restore *m, bool replays)
     char *db = data_dir_path(from.data_dir, DATA_DIR_DB);
     (void)from.disk->ops->stat(from.disk, db, &stat);
     m->marker.data_bytes = stat.size;
-    err = err != 0 ? err : manual_space_check(m, stat.size + member.log_bytes);
-    err = err != 0 || !replays ? err : disk_replay(m, &from, &member);
+    if (err != 0) {
+        goto out;
+    }
+    err = manual_space_check(m, stat.size + member.log_bytes);
+    if (err != 0) {
+        goto out;
+    }
+    if (replays) {
+        err = disk_replay(m, &from, &member);
+    }
+out:
     offline_member_close(&member);
     mem_free(db);
     mem_free(separate_wal);
@@ -368,15 +379,25 @@ static int file_scan(struct manual_restore *m, struct bolt_tx *tx)
 {
     struct schema_boot boot;
     int err = schema_boot_load(tx, &boot);
-    err = err != 0 ? err : bolt_check(tx, NULL, NULL);
-    err = err != 0 ? err : manual_keys_count(tx, &m->keys);
-    err = err != 0 ? err : schema_last_revision(tx, &m->point.last_record);
+    if (err != 0) {
+        goto out;
+    }
+    err = bolt_check(tx, NULL, NULL);
+    if (err != 0) {
+        goto out;
+    }
+    err = manual_keys_count(tx, &m->keys);
+    if (err != 0) {
+        goto out;
+    }
+    err = schema_last_revision(tx, &m->point.last_record);
     if (err == 0 && m->options->source != RESTORE_FROM_BACKUP) {
         /* Compaction may have removed the newest records. */
         m->point.revision = m->point.last_record > boot.scheduled_compact_rev
                                 ? m->point.last_record
                                 : boot.scheduled_compact_rev;
     }
+out:
     m->marker.data_bytes = bolt_tx_size_bytes(tx);
     schema_boot_deinit(&boot);
     return err;
@@ -439,9 +460,18 @@ static int source_read(struct manual_restore *m)
     do {
         err = source_copy(m);
     } while (is_transient(o, err) && manual_should_retry(m));
-    err = err != 0 ? err : manual_space_check(m, 0);
-    err = err != 0 ? err : file_check(m, name);
-    return err != 0 ? err : startup_pin_check(m->st, m->file);
+    if (err != 0) {
+        return err;
+    }
+    err = manual_space_check(m, 0);
+    if (err != 0) {
+        return err;
+    }
+    err = file_check(m, name);
+    if (err != 0) {
+        return err;
+    }
+    return startup_pin_check(m->st, m->file);
 }
 
 /* ---- before the question ---- */
@@ -486,8 +516,16 @@ static int backup_members_read(struct manual_restore *m)
 int manual_source_verify(struct manual_restore *m)
 {
     int err = is_latest(m->options) ? 0 : backup_members_read(m);
-    err = err != 0 || !m->st->fetch.has_found_encrypted ? err : encryption_require(m->st);
-    err = err != 0 ? err : is_own_disk(m->options) ? disk_read(m, false) : source_read(m);
+    if (err != 0) {
+        return err;
+    }
+    if (m->st->fetch.has_found_encrypted) {
+        err = encryption_require(m->st);
+    }
+    if (err != 0) {
+        return err;
+    }
+    err = is_own_disk(m->options) ? disk_read(m, false) : source_read(m);
     if (err == 0 && is_latest(m->options)) {
         err = restore_members_read(m->st->staging.disk, m->file, &m->backup_members, m->st->error);
     }

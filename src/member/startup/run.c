@@ -204,7 +204,9 @@ static int standby_open(struct startup *st)
     bool has_data = st->result->has_data;
     startup_stop_listening(st);
     int err = has_data ? 0 : startup_leftovers_remove(&st->staging, st->error);
-    err = err != 0 ? err : st->options.open_standby(st->options.arg, has_data, st->error);
+    if (err == 0) {
+        err = st->options.open_standby(st->options.arg, has_data, st->error);
+    }
     st->facts.state = STARTUP_STANDBY;
     st->facts.is_standby_open = st->result->has_data = true;
     return err;

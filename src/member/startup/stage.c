@@ -35,7 +35,9 @@ static void stage_run(struct env_job *job)
             buf_append_cstr(&m->error, err_text(m->err));
         }
     }
-    m->err = m->err != 0 ? m->err : restore_staging_write_plan(b, m->plan, &m->error);
+    if (m->err == 0) {
+        m->err = restore_staging_write_plan(b, m->plan, &m->error);
+    }
     (void)thread_role_set(before);
     mem_free(staged_dir);
 }

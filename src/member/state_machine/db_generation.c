@@ -89,10 +89,13 @@ static int open_backend(struct db_generation *e, struct buf *error)
             path);
     }
     if (err != 0) {
-        error_facts_set(err == ERR_LOCKED     ? CAUSE_DIRECTORY_LOCKED
-                        : err == ERR_NO_SPACE ? CAUSE_DISK_FULL
-                                              : CAUSE_DATABASE_UNUSABLE,
-                        path);
+        enum error_cause kind = CAUSE_DATABASE_UNUSABLE;
+        if (err == ERR_LOCKED) {
+            kind = CAUSE_DIRECTORY_LOCKED;
+        } else if (err == ERR_NO_SPACE) {
+            kind = CAUSE_DISK_FULL;
+        }
+        error_facts_set(kind, path);
     }
     mem_free(path);
     return err;
@@ -133,7 +136,9 @@ int db_generation_open(struct db_generation *e, struct buf *error)
     /* no other thread has the generation yet, so this one acts in every role */
     unsigned old_role = thread_role_set(THREAD_ALL);
     int err = open_backend(e, error);
-    err = err == 0 ? load_schema(e, error) : err;
+    if (err == 0) {
+        err = load_schema(e, error);
+    }
     (void)thread_role_set(old_role);
     return err;
 }

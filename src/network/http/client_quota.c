@@ -442,9 +442,10 @@ static const struct kind_text kind_texts[CLIENT_QUOTA_KINDS] = {
 
 static uint64_t exceeded_limit(const struct client_quota_limits *b, enum client_quota_status status)
 {
-    return status == CLIENT_QUOTA_OVER_ADDRESS  ? b->address
-           : status == CLIENT_QUOTA_OVER_GLOBAL ? b->global
-                                                : b->conn;
+    if (status == CLIENT_QUOTA_OVER_ADDRESS) {
+        return b->address;
+    }
+    return status == CLIENT_QUOTA_OVER_GLOBAL ? b->global : b->conn;
 }
 
 void client_quota_log_rejection(struct client_quota *c, enum client_quota_kind kind,

@@ -60,7 +60,10 @@ static int on_headers(lib_parser *lib)
      * 4.1). */
     lib->upgrade = 0;
     int rv = callback_result(p, p->events->on_headers(p->arg, &skip_body));
-    return rv != 0 ? rv : skip_body ? 1 : 0;
+    if (rv != 0) {
+        return rv;
+    }
+    return skip_body ? 1 : 0;
 }
 
 static int on_body(lib_parser *lib, const char *at, size_t len)
@@ -106,14 +109,20 @@ int h1_parser_feed(struct h1_parser *p, struct slice bytes, size_t *out_used)
         *out_used = (size_t)(llhttp_get_error_pos(&p->lib) - (const char *)bytes.data);
         return 0;
     }
-    return p->err != 0 ? p->err : ERR_MALFORMED;
+    if (p->err != 0) {
+        return p->err;
+    }
+    return ERR_MALFORMED;
 }
 
 int h1_parser_finish(struct h1_parser *p)
 {
     llhttp_resume(&p->lib);
     llhttp_errno_t rv = llhttp_finish(&p->lib);
-    return rv == HPE_OK || rv == HPE_PAUSED ? 0 : p->err != 0 ? p->err : ERR_TRUNCATED;
+    if (rv == HPE_OK || rv == HPE_PAUSED) {
+        return 0;
+    }
+    return p->err != 0 ? p->err : ERR_TRUNCATED;
 }
 
 void h1_parser_pause(struct h1_parser *p)
@@ -167,7 +176,10 @@ int h1_parser_feed(struct h1_parser *p, struct slice bytes, size_t *out_used)
     size_t n = http_parser_execute(&p->lib, &lib_settings, (const char *)bytes.data, bytes.len);
     enum http_errno rv = HTTP_PARSER_ERRNO(&p->lib);
     if (rv != HPE_OK && rv != HPE_PAUSED) {
-        return p->err != 0 ? p->err : ERR_MALFORMED;
+        if (p->err != 0) {
+            return p->err;
+        }
+        return ERR_MALFORMED;
     }
     *out_used = n;
     return 0;
@@ -180,7 +192,10 @@ int h1_parser_finish(struct h1_parser *p)
     }
     (void)http_parser_execute(&p->lib, &lib_settings, "", 0);
     enum http_errno rv = HTTP_PARSER_ERRNO(&p->lib);
-    return rv == HPE_OK || rv == HPE_PAUSED ? 0 : p->err != 0 ? p->err : ERR_TRUNCATED;
+    if (rv == HPE_OK || rv == HPE_PAUSED) {
+        return 0;
+    }
+    return p->err != 0 ? p->err : ERR_TRUNCATED;
 }
 
 void h1_parser_pause(struct h1_parser *p)

@@ -353,10 +353,15 @@ void h1_server_begin(struct h1_server *s, int status, const struct h1_header *he
     s->is_response_started = true;
     bool is_http_1_0 = h1_parser_is_http_1_0(&s->parser);
     bool has_length = h1_has_length(headers, count);
-    s->framing = is_bodyless(s, status) ? H1_NO_BODY
-                 : has_length           ? H1_LENGTH
-                 : is_http_1_0          ? H1_UNTIL_CLOSE
-                                        : H1_CHUNKED;
+    if (is_bodyless(s, status)) {
+        s->framing = H1_NO_BODY;
+    } else if (has_length) {
+        s->framing = H1_LENGTH;
+    } else if (is_http_1_0) {
+        s->framing = H1_UNTIL_CLOSE;
+    } else {
+        s->framing = H1_CHUNKED;
+    }
     if (s->framing == H1_UNTIL_CLOSE || s->is_draining) {
         s->keeps_alive = false;
     }

@@ -637,7 +637,13 @@ static void read_data(struct h2_session *s, struct slice *in)
             st->ops->on_data(st->user, st, bytes);
         }
     }
-    n = s->data_left == 0 && in->len < s->pad_left ? in->len : s->data_left == 0 ? s->pad_left : 0;
+    if (s->data_left == 0 && in->len < s->pad_left) {
+        n = in->len;
+    } else if (s->data_left == 0) {
+        n = s->pad_left;
+    } else {
+        n = 0;
+    }
     *in = slice_skip(*in, n);
     s->pad_left -= (uint32_t)n;
     if (s->data_left == 0 && s->pad_left == 0) {

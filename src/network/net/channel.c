@@ -246,10 +246,13 @@ int net_channel_failure(const struct net_channel *ch, int err, struct buf *error
     bool is_dropped =
         ch->transport.is_connected && !ch->is_up && (err == ERR_CLOSED || err == ERR_RESET);
     buf_append_cstr(error, down_reason(ch, err));
-    return ch->transport.tls_err != 0 ? ch->transport.tls_err
-           : !is_dropped              ? err
-           : ch->is_ready             ? ERR_NO_PREFACE
-                                      : ERR_NOT_TLS;
+    if (ch->transport.tls_err != 0) {
+        return ch->transport.tls_err;
+    }
+    if (!is_dropped) {
+        return err;
+    }
+    return ch->is_ready ? ERR_NO_PREFACE : ERR_NOT_TLS;
 }
 
 /* Formats the error as grpc-go does for the stage that the connection reached. */

@@ -373,7 +373,14 @@ static void detect_protocol(struct net_conn *c, struct slice bytes)
     if (result == SNIFF_MORE) {
         return;
     }
-    bool ok = result == SNIFF_H2 ? start_h2(c) : result == SNIFF_H1 ? start_h1(c) : false;
+    bool ok;
+    if (result == SNIFF_H2) {
+        ok = start_h2(c);
+    } else if (result == SNIFF_H1) {
+        ok = start_h1(c);
+    } else {
+        ok = false;
+    }
     if (!ok) {
         net_conn_close(c, 0);
         return;

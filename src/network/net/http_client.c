@@ -258,7 +258,11 @@ static void on_closed(struct net_transport *t, int err)
     c->is_open = false;
     timer_stop(c);
     if (!c->is_destroyed) {
-        err = c->close_err != 0 ? c->close_err : err != 0 ? err : ERR_CLOSED;
+        if (c->close_err != 0) {
+            err = c->close_err;
+        } else if (err == 0) {
+            err = ERR_CLOSED;
+        }
         c->callback_depth++;
         c->events->on_down(c->arg, err);
         c->callback_depth--;

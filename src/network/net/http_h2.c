@@ -207,7 +207,10 @@ static enum h2_pull on_pull(void *user, struct h2_stream *st, struct h2_sink *si
     if (r->req != NULL && r->req->is_blocked) {
         net_http_req_maybe_writable(r->req);
     }
-    return r->out.len > 0 ? H2_PULL_MORE : r->is_finished ? H2_PULL_END : H2_PULL_AGAIN;
+    if (r->out.len > 0) {
+        return H2_PULL_MORE;
+    }
+    return r->is_finished ? H2_PULL_END : H2_PULL_AGAIN;
 }
 
 static void on_close(void *user, struct h2_stream *st, uint32_t code)

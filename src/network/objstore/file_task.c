@@ -173,7 +173,9 @@ static int file_write(struct file_task *t, const char *path, struct slice body)
     }
     grant_group_access(t, path);
     err = body.len == 0 ? 0 : f->ops->write_at(f, &body, 1, 0);
-    err = err == 0 ? f->ops->sync(f) : err;
+    if (err == 0) {
+        err = f->ops->sync(f);
+    }
     f->ops->close(f);
     return err;
 }

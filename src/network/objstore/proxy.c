@@ -40,9 +40,12 @@ static struct slice split_port(struct slice s, struct slice *out_port)
 static unsigned ip_parse(struct slice text, uint8_t out[IP_BYTES])
 {
     char *copy = mem_strndup(text.data, text.len);
-    unsigned bits = inet_pton(AF_INET, copy, out) == 1    ? 32
-                    : inet_pton(AF_INET6, copy, out) == 1 ? 128
-                                                          : 0;
+    unsigned bits = 0;
+    if (inet_pton(AF_INET, copy, out) == 1) {
+        bits = 32;
+    } else if (inet_pton(AF_INET6, copy, out) == 1) {
+        bits = 128;
+    }
     mem_free(copy);
     return bits;
 }

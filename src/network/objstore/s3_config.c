@@ -37,7 +37,9 @@ struct slice s3_config_value(struct slice text, const char *section, const char 
             bool is_right_level =
                 parent == NULL ? !is_nested : is_nested && s3_profile_key_is(block, parent);
             found = is_right_level && s3_profile_key_is(name, key) ? value : found;
-            block = is_nested ? block : value.len == 0 ? name : SLICE_NULL;
+            if (!is_nested) {
+                block = value.len == 0 ? name : SLICE_NULL;
+            }
         }
     }
     return found;

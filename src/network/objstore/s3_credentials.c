@@ -78,10 +78,14 @@ static void parse_ini_line(struct slice line, struct s3_credentials *out)
     }
     struct slice name = gocompat_trim(slice_make(line.data, (size_t)(equals - line.data)));
     struct slice value = gocompat_trim(slice_skip(line, (size_t)(equals - line.data) + 1));
-    struct buf *to = s3_profile_key_is(name, "aws_access_key_id")       ? &out->access_key_id
-                     : s3_profile_key_is(name, "aws_secret_access_key") ? &out->secret_key
-                     : s3_profile_key_is(name, "aws_session_token")     ? &out->session_token
-                                                                        : NULL;
+    struct buf *to = NULL;
+    if (s3_profile_key_is(name, "aws_access_key_id")) {
+        to = &out->access_key_id;
+    } else if (s3_profile_key_is(name, "aws_secret_access_key")) {
+        to = &out->secret_key;
+    } else if (s3_profile_key_is(name, "aws_session_token")) {
+        to = &out->session_token;
+    }
     if (to != NULL) {
         buf_clear(to);
         buf_append_slice(to, value);
@@ -135,11 +139,16 @@ int s3_credentials_parse_json(struct slice text, struct s3_credentials *out)
     json_init(&r, text);
     if (json_object_begin(&r)) {
         while (json_object_next(&r, &key)) {
-            struct buf *to = json_key_is(&key, "AccessKeyId")       ? &found.access_key_id
-                             : json_key_is(&key, "SecretAccessKey") ? &found.secret_key
-                             : json_key_is(&key, "Token")           ? &found.session_token
-                             : json_key_is(&key, "Expiration")      ? &expiry
-                                                                    : NULL;
+            struct buf *to = NULL;
+            if (json_key_is(&key, "AccessKeyId")) {
+                to = &found.access_key_id;
+            } else if (json_key_is(&key, "SecretAccessKey")) {
+                to = &found.secret_key;
+            } else if (json_key_is(&key, "Token")) {
+                to = &found.session_token;
+            } else if (json_key_is(&key, "Expiration")) {
+                to = &expiry;
+            }
             (void)(to == NULL ? json_skip(&r) : json_string(&r, to));
         }
     }

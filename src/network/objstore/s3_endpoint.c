@@ -55,7 +55,9 @@ bool s3_endpoint_parse(struct slice url, bool *out_is_tls, struct slice *out_hos
     bool has_port = rest.len > 0 && memchr(rest.data, ':', rest.len) != NULL;
     struct buf addr = BUF_INIT;
     buf_append_slice(&addr, host);
-    buf_append_cstr(&addr, has_port ? "" : is_tls ? ":443" : ":80");
+    if (!has_port) {
+        buf_append_cstr(&addr, is_tls ? ":443" : ":80");
+    }
     *out_addr = (char *)(uintptr_t)buf_cstr(&addr);
     *out_is_tls = is_tls;
     /* Proxies and servers drop a default port from Host, which would break the signature. */
@@ -80,12 +82,18 @@ static int parameters_read(struct slice query, struct parameters *out, struct bu
 {
     while (query.len > 0) {
         struct slice value = cut(&query, '&'), name = cut(&value, '=');
-        struct slice *to = slice_equal_cstr(name, "region")           ? &out->region
-                           : slice_equal_cstr(name, "endpoint")       ? &out->endpoint
-                           : slice_equal_cstr(name, "style")          ? &out->style
-                           : slice_equal_cstr(name, "sse")            ? &out->sse
-                           : slice_equal_cstr(name, "sse-kms-key-id") ? &out->sse_key_id
-                                                                      : NULL;
+        struct slice *to = NULL;
+        if (slice_equal_cstr(name, "region")) {
+            to = &out->region;
+        } else if (slice_equal_cstr(name, "endpoint")) {
+            to = &out->endpoint;
+        } else if (slice_equal_cstr(name, "style")) {
+            to = &out->style;
+        } else if (slice_equal_cstr(name, "sse")) {
+            to = &out->sse;
+        } else if (slice_equal_cstr(name, "sse-kms-key-id")) {
+            to = &out->sse_key_id;
+        }
         if (to == NULL) {
             buf_printf(error,
                        "an s3:// URL accepts only the parameters region, endpoint, style, sse and "

@@ -102,9 +102,13 @@ int tls_ciphers_check_h2(const char *list, struct buf *error)
 
 int tls_version_parse(const char *text, enum tls_version *out, struct buf *error)
 {
-    *out = strcmp(text, "TLS1.2") == 0   ? TLS_VERSION_12
-           : strcmp(text, "TLS1.3") == 0 ? TLS_VERSION_13
-                                         : TLS_VERSION_ANY;
+    if (strcmp(text, "TLS1.2") == 0) {
+        *out = TLS_VERSION_12;
+    } else if (strcmp(text, "TLS1.3") == 0) {
+        *out = TLS_VERSION_13;
+    } else {
+        *out = TLS_VERSION_ANY;
+    }
     if (*out != TLS_VERSION_ANY || text[0] == 0) {
         return 0;
     }
@@ -118,7 +122,10 @@ int tls_versions_check(const char *min, const char *max, bool has_suites, struct
 {
     enum tls_version lo, hi;
     int err = tls_version_parse(min, &lo, error);
-    err = err != 0 ? err : tls_version_parse(max, &hi, error);
+    if (err != 0) {
+        return err;
+    }
+    err = tls_version_parse(max, &hi, error);
     if (err == 0 && hi != TLS_VERSION_ANY && lo > hi) {
         buf_printf(error, "min version (%s) is greater than max version (%s)", min, max);
         return ERR_INVALID;

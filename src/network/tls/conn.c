@@ -231,10 +231,16 @@ static int client_failure(const struct tls_conn *t, int reason)
     case SSL_AD_REASON_OFFSET + SSL_AD_CERTIFICATE_EXPIRED: return ERR_OWN_CERT_EXPIRED;
     case SSL_AD_REASON_OFFSET + SSL_AD_BAD_CERTIFICATE: return ERR_OWN_CERT_REJECTED;
     default:
-        return t->verdict == TLS_VERIFY_UNKNOWN_AUTHORITY ? ERR_CERT_UNTRUSTED
-               : t->verdict == TLS_VERIFY_EXPIRED         ? ERR_CERT_EXPIRED
-               : t->verdict == TLS_VERIFY_WRONG_HOST      ? ERR_CERT_NAME
-                                                          : ERR_MALFORMED;
+        if (t->verdict == TLS_VERIFY_UNKNOWN_AUTHORITY) {
+            return ERR_CERT_UNTRUSTED;
+        }
+        if (t->verdict == TLS_VERIFY_EXPIRED) {
+            return ERR_CERT_EXPIRED;
+        }
+        if (t->verdict == TLS_VERIFY_WRONG_HOST) {
+            return ERR_CERT_NAME;
+        }
+        return ERR_MALFORMED;
     }
 }
 
@@ -365,10 +371,16 @@ int tls_conn_on_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_len
  * specific reason. */
 static int alert_code(const struct tls_conn *t, enum tls_verify_result v)
 {
-    return !t->is_server                       ? X509_V_ERR_CERT_REJECTED
-           : v == TLS_VERIFY_UNKNOWN_AUTHORITY ? X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY
-           : v == TLS_VERIFY_EXPIRED           ? X509_V_ERR_CERT_HAS_EXPIRED
-                                               : X509_V_ERR_CERT_REJECTED;
+    if (!t->is_server) {
+        return X509_V_ERR_CERT_REJECTED;
+    }
+    if (v == TLS_VERIFY_UNKNOWN_AUTHORITY) {
+        return X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY;
+    }
+    if (v == TLS_VERIFY_EXPIRED) {
+        return X509_V_ERR_CERT_HAS_EXPIRED;
+    }
+    return X509_V_ERR_CERT_REJECTED;
 }
 
 int tls_conn_on_verify(X509_STORE_CTX *ctx, void *arg)
@@ -656,7 +668,10 @@ static int encrypt_parts(struct tls_conn *t, const struct slice *parts, size_t c
             }
         }
     }
-    return err == 0 && staged > 0 ? encrypt_one(t, stage, staged) : err;
+    if (err == 0 && staged > 0) {
+        return encrypt_one(t, stage, staged);
+    }
+    return err;
 }
 
 int tls_conn_encrypt(struct tls_conn *t, const struct slice *parts, size_t count, struct buf *out)

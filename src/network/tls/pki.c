@@ -85,7 +85,9 @@ int pki_pair_read(struct env_disk *d, const char *dir, enum pki_side side, struc
     int err = pki_file_read(d, buf_cstr(&path), &out->cert, error);
     buf_clear(&path);
     buf_printf(&path, "%s/%s.key", dir, pki_side_name(side));
-    err = err != 0 ? err : pki_file_read(d, buf_cstr(&path), &out->key, error);
+    if (err == 0) {
+        err = pki_file_read(d, buf_cstr(&path), &out->key, error);
+    }
     buf_deinit(&path);
     return err;
 }
@@ -192,8 +194,10 @@ int pki_issue(const struct pki_ca *ca, const struct pki_request *r, struct pki_p
                tls_cert_add_ext(cert, ca->signer, NID_authority_key_identifier, "keyid")) &&
               tls_cert_add_hosts(cert, &r->hosts) && sign(cert, ca->signer, ca->key);
     int err = finish(ok, cert, key, out, error);
-    return err != 0 ? err
-                    : pki_check(ca, r, buf_slice(&out->cert), buf_slice(&out->key), &end_s, error);
+    if (err != 0) {
+        return err;
+    }
+    return pki_check(ca, r, buf_slice(&out->cert), buf_slice(&out->key), &end_s, error);
 }
 
 /* ---- the CA ---- */
@@ -219,14 +223,19 @@ int pki_ca_create(const struct pki_pair *text, struct pki_ca **out, struct buf *
 {
     struct pki_ca *ca = mem_zalloc(sizeof(*ca));
     int err = tls_pem_certs(buf_slice(&text->cert), true, &ca->certs, error);
-    err = err != 0 ? err : tls_pem_key(buf_slice(&text->key), &ca->key, error);
-    if (err == 0) {
-        trust_certs(ca);
+    if (err != 0) {
+        goto out;
     }
+    err = tls_pem_key(buf_slice(&text->key), &ca->key, error);
+    if (err != 0) {
+        goto out;
+    }
+    trust_certs(ca);
     if (err == 0 && ca->signer == NULL) {
         buf_append_cstr(error, "no CA certificate matches the key");
         err = ERR_INVALID;
     }
+out:
     if (err != 0) {
         pki_ca_destroy(ca);
         return err;

@@ -38,10 +38,13 @@ static int check_pair(X509 *leaf, const EVP_PKEY *key, struct buf *error)
     bool ok = is_usable(kind) && X509_check_private_key(leaf, key) == 1;
     ERR_clear_error();
     if (!ok) {
-        buf_append_cstr(error, !is_usable(kind) ? "tls: unknown public key algorithm"
-                               : kind == EVP_PKEY_get_base_id(key)
-                                   ? "tls: private key does not match public key"
-                                   : "tls: private key type does not match public key type");
+        const char *mismatch = "tls: private key type does not match public key type";
+        if (!is_usable(kind)) {
+            mismatch = "tls: unknown public key algorithm";
+        } else if (kind == EVP_PKEY_get_base_id(key)) {
+            mismatch = "tls: private key does not match public key";
+        }
+        buf_append_cstr(error, mismatch);
     }
     return ok ? 0 : ERR_MISMATCH;
 }
@@ -140,7 +143,10 @@ static int load_trust(struct tls_state *s, const struct tls_files *f, struct buf
     int err = 0;
     if (s->verifies && s->has_cas) {
         err = tls_pem_certs(buf_slice(&f->text[TLS_FILE_CA]), true, &cas, error);
-        err = err != 0 ? err : use_cas(s, cas, error);
+        if (err != 0) {
+            goto out;
+        }
+        err = use_cas(s, cas, error);
     } else if (s->verifies && !conf->defers_system_roots) {
         tls_system_roots_prepare();
     }
@@ -150,10 +156,14 @@ static int load_trust(struct tls_state *s, const struct tls_files *f, struct buf
     if (err == 0) {
         tls_state_record_periods(s, cas);
     }
+out:
     sk_X509_pop_free(cas, X509_free);
-    int mode = conf->side == TLS_CLIENT ? SSL_VERIFY_PEER
-               : s->verifies            ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT
-                                        : SSL_VERIFY_NONE;
+    int mode = SSL_VERIFY_NONE;
+    if (conf->side == TLS_CLIENT) {
+        mode = SSL_VERIFY_PEER;
+    } else if (s->verifies) {
+        mode = SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
+    }
     SSL_CTX_set_verify(s->ssl, mode, NULL);
     SSL_CTX_set_cert_verify_callback(s->ssl, tls_conn_on_verify, s);
     return err;
@@ -187,7 +197,10 @@ static void set_security(struct tls_state *s)
 
 static int proto(enum tls_version v)
 {
-    return v == TLS_VERSION_ANY ? 0 : v == TLS_VERSION_12 ? TLS1_2_VERSION : TLS1_3_VERSION;
+    if (v == TLS_VERSION_ANY) {
+        return 0;
+    }
+    return v == TLS_VERSION_12 ? TLS1_2_VERSION : TLS1_3_VERSION;
 }
 
 static int set_ciphers(SSL_CTX *ctx, const struct tls_config *conf, struct buf *error)

@@ -65,7 +65,11 @@ static int64_t replaced_at_s(STACK_OF(X509) * cas, const struct tls_period *peri
         }
         int64_t from_s = other->not_before_s;
         if (!has_same_subject_and_key(sk_X509_value(cas, i), sk_X509_value(cas, k))) {
-            from_s = is_own_issuer ? INT64_MAX : from_s > end_s ? from_s : end_s;
+            if (is_own_issuer) {
+                from_s = INT64_MAX;
+            } else if (from_s < end_s) {
+                from_s = end_s;
+            }
         }
         at_s = from_s < at_s ? from_s : at_s;
     }

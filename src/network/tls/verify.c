@@ -209,9 +209,12 @@ static size_t join_names(X509 *leaf, int kind, struct buf *out)
         const GENERAL_NAME *g = sk_GENERAL_NAME_value(names, i);
         char text[INET6_ADDRSTRLEN] = "";
         if (g->type == kind) {
-            struct slice item = kind == GEN_DNS                 ? text_of(g->d.dNSName)
-                                : ip_text(g->d.iPAddress, text) ? slice_cstr(text)
-                                                                : SLICE_NULL;
+            struct slice item = SLICE_NULL;
+            if (kind == GEN_DNS) {
+                item = text_of(g->d.dNSName);
+            } else if (ip_text(g->d.iPAddress, text)) {
+                item = slice_cstr(text);
+            }
             append_raw(out, item, n++);
         }
     }

@@ -455,10 +455,13 @@ void audit_join(struct audit *a, const struct autopilot_change *change)
         return;
     }
     line_begin(a, &line);
-    buf_printf(&line, ",\"op\":\"Join/%s\",\"user\":\"\"",
-               change->op == CORE_MEMBER_REMOVE    ? "MemberRemove"
-               : change->op == CORE_MEMBER_PROMOTE ? "MemberPromote"
-                                                   : "MemberAdd");
+    const char *operation = "MemberAdd";
+    if (change->op == CORE_MEMBER_REMOVE) {
+        operation = "MemberRemove";
+    } else if (change->op == CORE_MEMBER_PROMOTE) {
+        operation = "MemberPromote";
+    }
+    buf_printf(&line, ",\"op\":\"Join/%s\",\"user\":\"\"", operation);
     audit_put(&line, "certificate", slice_cstr(change->certificate));
     audit_put(&line, "from", slice_cstr(change->from));
     audit_put(&line, "name", slice_cstr(change->name));

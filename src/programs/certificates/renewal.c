@@ -173,9 +173,10 @@ static int collect_hosts(struct cert_renewal *p, const struct config *c, struct 
         for (size_t i = 0; err == 0 && i < ARRAY_LEN(urls[side]) && urls[side][i] != NULL; i++) {
             err = add_url_hosts(hosts, urls[side][i], error);
         }
-        err = err != 0 ? err
-                       : pki_hosts_add_list(hosts, flag_text(c->flags, FLAG_ID_PKI_EXTRA_HOSTS),
-                                            "pki-extra-hosts", error);
+        if (err == 0) {
+            err = pki_hosts_add_list(hosts, flag_text(c->flags, FLAG_ID_PKI_EXTRA_HOSTS),
+                                     "pki-extra-hosts", error);
+        }
     }
     add_source_addresses(&p->identities[PKI_PEER_CA].request.hosts, c);
     return err;
@@ -295,7 +296,9 @@ static int renew_side(struct cert_renewal *p, enum pki_side side)
     struct buf problem = BUF_INIT;
     id->request.now_s = p->env->clock->ops->wall_ns(p->env->clock) / NS_PER_S;
     int err = pki_ca_read(p->env->disk, p->dir, id->ca_side, &ca, &problem);
-    err = err != 0 ? err : renew_identity(id, ca, &problem);
+    if (err == 0) {
+        err = renew_identity(id, ca, &problem);
+    }
     if (err == 0) {
         pki_ca_digest(ca, p->latest.digests[side]);
     } else {
@@ -419,9 +422,18 @@ static struct cert_renewal *allocate(struct env *env, const struct config *c)
 static int start(struct cert_renewal *p, struct config *c, struct buf *error)
 {
     int err = check_conflicts(c->flags, error);
-    err = err != 0 ? err : check_usable(c->flags, error);
-    err = err != 0 ? err : detect_layout(p, error);
-    err = err != 0 ? err : collect_hosts(p, c, error);
+    if (err != 0) {
+        return err;
+    }
+    err = check_usable(c->flags, error);
+    if (err != 0) {
+        return err;
+    }
+    err = detect_layout(p, error);
+    if (err != 0) {
+        return err;
+    }
+    err = collect_hosts(p, c, error);
     if (err == 0 && !renew_all(p)) {
         buf_append_slice(error, buf_slice(&p->latest.problem));
         return ERR_INVALID;

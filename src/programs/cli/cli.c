@@ -396,7 +396,10 @@ bool cli_parse(struct cli_ctx *ctx, const struct slice *args, size_t count, int 
     }
     cli_values_init(ctx);
     int err = cli_values_parse(ctx, rest, rest_count, &reason);
-    err = err == 0 ? check_sub(ctx, &reason) : err;
+    if (err != 0) {
+        goto out;
+    }
+    err = check_sub(ctx, &reason);
     if (err == 0 &&
         (cli_bool(ctx, "help") || (cli_cmd_of(ctx)->run == NULL && !cli_cmd_of(ctx)->is_help))) {
         cli_help(ctx, &ctx->out);
@@ -404,8 +407,15 @@ bool cli_parse(struct cli_ctx *ctx, const struct slice *args, size_t count, int 
         buf_deinit(&reason);
         return false;
     }
-    err = err == 0 ? check_args(ctx, &reason) : err;
-    err = err == 0 ? check_required(ctx, &reason) : err;
+    if (err != 0) {
+        goto out;
+    }
+    err = check_args(ctx, &reason);
+    if (err != 0) {
+        goto out;
+    }
+    err = check_required(ctx, &reason);
+out:
     if (err != 0) {
         append_error_line(ctx, &reason);
         append_usage_after_error(ctx, &reason);

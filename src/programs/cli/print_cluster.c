@@ -440,9 +440,13 @@ static int print_compact_status(struct printer *p, const struct print_status *ro
         struct buf *notes = print_cell(&t, i, 9);
         buf_append_cstr(print_cell(&t, i, 0), rows[i].endpoint);
         buf_printf(print_cell(&t, i, 1), "%" PRIx64, member_id);
-        buf_append_cstr(print_cell(&t, i, 2), s->islearner             ? "learner"
-                                              : s->leader == member_id ? "leader"
-                                                                       : "follower");
+        const char *role = "follower";
+        if (s->islearner) {
+            role = "learner";
+        } else if (s->leader == member_id) {
+            role = "leader";
+        }
+        buf_append_cstr(print_cell(&t, i, 2), role);
         buf_append_cstr(print_cell(&t, i, 3), s->version);
         gocompat_size(print_cell(&t, i, 4), (uint64_t)s->dbsize);
         gocompat_size(print_cell(&t, i, 5), (uint64_t)s->dbsizeinuse);
@@ -487,7 +491,9 @@ int print_endpoint_status(struct printer *p, const struct print_status *rows, si
                 status_fields(p, &rows[i]);
             }
         }
-        buf_append_cstr(p->out, p->format != PRINT_JSON ? "" : n > 0 ? "]\n" : json_empty_list(p));
+        if (p->format == PRINT_JSON) {
+            buf_append_cstr(p->out, n > 0 ? "]\n" : json_empty_list(p));
+        }
         return 0;
     }
     if (uses_table_format(p) && p->is_interactive) {
@@ -534,7 +540,9 @@ int print_endpoint_hashkv(struct printer *p, const struct print_hashkv *rows, si
                 hashkv_fields(p, &rows[i]);
             }
         }
-        buf_append_cstr(p->out, p->format != PRINT_JSON ? "" : n > 0 ? "]\n" : json_empty_list(p));
+        if (p->format == PRINT_JSON) {
+            buf_append_cstr(p->out, n > 0 ? "]\n" : json_empty_list(p));
+        }
         return 0;
     }
     print_table_init(&t, headings, has_revision ? 3 : 2, n);

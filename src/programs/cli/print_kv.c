@@ -403,7 +403,13 @@ static void json_watch(struct printer *p, const struct wire_watch_resp *r)
         buf_append_byte(out, i > 0 ? ',' : '[');
         json_event(out, &r->events[i]);
     }
-    buf_append_cstr(out, r->event_count > 0 ? "]" : is_old ? "[]" : "null");
+    const char *events_end = "null";
+    if (r->event_count > 0) {
+        events_end = "]";
+    } else if (is_old) {
+        events_end = "[]";
+    }
+    buf_append_cstr(out, events_end);
     buf_printf(out, ",\"CompactRevision\":%" PRId64 ",\"Canceled\":%s,\"Created\":%s",
                r->compact_revision, r->canceled ? "true" : "false", r->created ? "true" : "false");
     if (!is_old) {

@@ -620,13 +620,17 @@ static void call_run(struct client_call *call, struct link *l)
     size_t default_count = default_metadata(call, defaults);
     bool uses_defaults = call->opts.metadata == NULL;
     uint64_t now = env_mono_ms(c->conf.env);
+    uint64_t timeout_ms = 1;
+    if (call->deadline_ms == 0) {
+        timeout_ms = 0;
+    } else if (call->deadline_ms > now + 1) {
+        timeout_ms = call->deadline_ms - now;
+    }
     struct grpc_client_call_options opts = {
         .path = call->opts.method,
         .metadata = uses_defaults ? defaults : call->opts.metadata,
         .metadata_count = uses_defaults ? default_count : call->opts.metadata_count,
-        .timeout_ms = call->deadline_ms == 0        ? 0
-                      : call->deadline_ms > now + 1 ? call->deadline_ms - now
-                                                    : 1,
+        .timeout_ms = timeout_ms,
         .ops = &inner_ops,
         .arg = call,
     };

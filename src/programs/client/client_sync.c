@@ -43,7 +43,10 @@ static int error_of(const struct client_status *status)
         return 0;
     }
     int err = err_rpc_from_text((const char *)status->text.data, status->text.len);
-    return err != 0 ? err : ERR_NET;
+    if (err != 0) {
+        return err;
+    }
+    return ERR_NET;
 }
 
 static void on_done(void *arg, const struct client_status *status)

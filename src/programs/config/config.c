@@ -381,9 +381,10 @@ int config_check(const struct flags *f, bool is_etcd_name, struct buf *error)
         return ERR_INVALID;
     }
     int err = flags_deprecated_check(f, error);
-    if (err == 0) {
-        err = check_listen_urls(f, error);
+    if (err != 0) {
+        return err;
     }
+    err = check_listen_urls(f, error);
     if (err == 0 && is_etcd_name) {
         warn_single_port(f);
     }
@@ -399,7 +400,10 @@ int config_check(const struct flags *f, bool is_etcd_name, struct buf *error)
     if (err == 0) {
         err = check_tls(f, error);
     }
-    return err != 0 ? err : config_check_backup_schedule(f, error);
+    if (err != 0) {
+        return err;
+    }
+    return config_check_backup_schedule(f, error);
 }
 
 /* ---- source address for dialing peers ---- */

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "config/flags.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #include "base/err.h"
@@ -336,7 +337,7 @@ static bool is_ignored_variable(const char *name)
 {
     for (size_t i = 0; strncmp(name, "ETCD_", 5) == 0 && i < ARRAY_LEN(ignored_names); i++) {
         const char *a = name + 5, *b = ignored_names[i];
-        while (*a != 0 && *a == (*b == '-' ? '_' : (*b >= 'a' && *b <= 'z' ? *b - 32 : *b))) {
+        while (*a != 0 && *a == (*b == '-' ? '_' : toupper((unsigned char)*b))) {
             a++;
             b++;
         }
@@ -509,9 +510,7 @@ static bool name_of_variable(const char *suffix, struct buf *out)
         if (*p == '-' || (*p >= 'a' && *p <= 'z')) {
             return false;
         }
-        buf_append_byte(out, *p == '_'                ? '-'
-                             : *p >= 'A' && *p <= 'Z' ? (uint8_t)(*p + 32)
-                                                      : (uint8_t)*p);
+        buf_append_byte(out, *p == '_' ? '-' : (uint8_t)tolower((unsigned char)*p));
     }
     return true;
 }

@@ -50,9 +50,13 @@ static int peer_flags_set(struct flags *f, const struct join_entry *self, const 
                    self->name, buf_cstr(&url), flag_text(f, advertise));
         err = ERR_INVALID;
     }
-    err = err != 0 ? err : default_set(f, advertise, &url, error);
+    if (err == 0) {
+        err = default_set(f, advertise, &url, error);
+    }
     buf_printf(&url, "%s://%s:%u", scheme, listen_host(self), self->peer_port);
-    err = err != 0 ? err : default_set(f, FLAG_ID_LISTEN_PEER_URLS, &url, error);
+    if (err == 0) {
+        err = default_set(f, FLAG_ID_LISTEN_PEER_URLS, &url, error);
+    }
     buf_deinit(&url);
     return err;
 }
@@ -110,13 +114,20 @@ static int flags_set(struct flags *f, const struct join_list *list, struct buf *
     struct buf cluster = BUF_INIT;
     join_list_initial_cluster(list, scheme, &cluster);
     int err = peer_flags_set(f, self, scheme, error);
-    err = err != 0 ? err : client_flags_set(f, self, error);
-    err = err != 0
-              ? err
-              : flag_set(f, FLAG_ID_INITIAL_CLUSTER, buf_cstr(&cluster), FLAG_BY_COMMAND, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = client_flags_set(f, self, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = flag_set(f, FLAG_ID_INITIAL_CLUSTER, buf_cstr(&cluster), FLAG_BY_COMMAND, error);
     /* At every start, so that an interrupted join is never resumed as a bootstrap. */
-    err = err != 0 ? err
-                   : flag_set(f, FLAG_ID_INITIAL_CLUSTER_STATE, "existing", FLAG_BY_COMMAND, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = flag_set(f, FLAG_ID_INITIAL_CLUSTER_STATE, "existing", FLAG_BY_COMMAND, error);
+out:
     buf_deinit(&cluster);
     return err;
 }
@@ -134,7 +145,9 @@ int config_expand_join(struct flags *f, struct buf *error)
         buf_append_cstr(&reason, "it replaces discovery. Remove the --discovery-* flags");
         err = ERR_INVALID;
     }
-    err = err != 0 ? err : flags_set(f, &list, &reason);
+    if (err == 0) {
+        err = flags_set(f, &list, &reason);
+    }
     if (err != 0) {
         buf_printf(error, "cannot use --join: %s", buf_cstr(&reason));
     }

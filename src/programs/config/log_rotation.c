@@ -135,7 +135,10 @@ static bool are_outputs_rotatable(const char *outputs)
 
 static uint32_t clamp(int64_t n)
 {
-    return n <= 0 ? 0 : n > UINT32_MAX ? UINT32_MAX : (uint32_t)n;
+    if (n <= 0) {
+        return 0;
+    }
+    return n > UINT32_MAX ? UINT32_MAX : (uint32_t)n;
 }
 
 int config_log_rotation(const struct flags *f, struct os_log_rotation *out, struct buf *error)

@@ -34,9 +34,12 @@ static bool is_name_of(struct slice name, const char *flag)
 /* Returns NULL if `name` is neither a flag nor its variable. */
 static const struct flag_spec *spec_of(struct slice name)
 {
-    size_t prefix = slice_has_prefix(name, SLICE_LIT("ETCD_"))    ? strlen("ETCD_")
-                    : slice_has_prefix(name, SLICE_LIT("CAIRN_")) ? strlen("CAIRN_")
-                                                                  : 0;
+    size_t prefix = 0;
+    if (slice_has_prefix(name, SLICE_LIT("ETCD_"))) {
+        prefix = strlen("ETCD_");
+    } else if (slice_has_prefix(name, SLICE_LIT("CAIRN_"))) {
+        prefix = strlen("CAIRN_");
+    }
     for (size_t i = 0; i < FLAG_COUNT; i++) {
         if (is_name_of(slice_skip(name, prefix), flag_spec((enum flag_id)i)->name)) {
             return flag_spec((enum flag_id)i);

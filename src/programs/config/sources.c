@@ -100,9 +100,14 @@ static int on_variable(void *arg, const char *name, const char *value)
 {
     struct env_scan *w = arg;
     enum flag_id id;
-    bool is_read = is_cairn_variable(name) ? value[0] != 0
-                   : w->has_file           ? value[0] != 0 && is_extension_variable(name, &id)
-                                           : strncmp(name, "ETCD_", 5) == 0;
+    bool is_read;
+    if (is_cairn_variable(name)) {
+        is_read = value[0] != 0;
+    } else if (w->has_file) {
+        is_read = value[0] != 0 && is_extension_variable(name, &id);
+    } else {
+        is_read = strncmp(name, "ETCD_", 5) == 0;
+    }
     if (!is_read || strv_contains(&w->names, name)) {
         return 0;
     }

@@ -506,10 +506,13 @@ static int read_value(struct reader *r, const yaml_event_t *e, size_t depth,
     if (e->type == YAML_ALIAS_EVENT) {
         return read_alias(r, e, depth, v);
     }
-    const char *name =
-        (const char *)(e->type == YAML_SCALAR_EVENT          ? e->data.scalar.anchor
-                       : e->type == YAML_MAPPING_START_EVENT ? e->data.mapping_start.anchor
-                                                             : e->data.sequence_start.anchor);
+    const yaml_char_t *label = e->data.sequence_start.anchor;
+    if (e->type == YAML_SCALAR_EVENT) {
+        label = e->data.scalar.anchor;
+    } else if (e->type == YAML_MAPPING_START_EVENT) {
+        label = e->data.mapping_start.anchor;
+    }
+    const char *name = (const char *)label;
     struct anchor unnamed, *anchor = &unnamed;
     if (name != NULL && r->anchor_count == YAML_VALUE_ANCHORS_MAX) {
         return fail(r, "yaml: more than %d anchors", YAML_VALUE_ANCHORS_MAX);

@@ -51,9 +51,11 @@ static int create_root_role(struct ctl *c, struct client *client)
     grant.role = role.name;
     int rc = call_header_only(c, client, "/etcdserverpb.Auth/RoleAdd", &role.base,
                               &etcdserverpb__auth_role_add_response__descriptor);
-    return rc != 0 ? rc
-                   : call_header_only(c, client, "/etcdserverpb.Auth/UserGrantRole", &grant.base,
-                                      &etcdserverpb__auth_user_grant_role_response__descriptor);
+    if (rc != 0) {
+        return rc;
+    }
+    return call_header_only(c, client, "/etcdserverpb.Auth/UserGrantRole", &grant.base,
+                            &etcdserverpb__auth_user_grant_role_response__descriptor);
 }
 
 static bool role_has_permission(struct ctl *c, struct client *client, char *name)
@@ -136,18 +138,25 @@ int ctl_run_auth_enable(struct cli_ctx *ctx)
     struct ctl *c = ctl_of(ctx);
     struct client *client;
     int rc = ctl_require_args(c, 0, "auth enable command does not accept any arguments");
-    rc = rc != 0 ? rc : ctl_connect(c, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
     }
     rc = c->is_etcd_name || c->tls.context == NULL || cli_bool(ctx, "force")
              ? 0
              : lockout_check(c, client);
-    rc = rc != 0 ? rc : enable(c, client);
+    if (rc == 0) {
+        rc = enable(c, client);
+    }
     if (rc != 0 &&
         slice_equal_cstr(buf_slice(&c->error.desc), err_text(ERR_RPC_ROOT_ROLE_NOT_EXIST))) {
         rc = create_root_role(c, client);
-        rc = rc != 0 ? rc : enable(c, client);
+        if (rc == 0) {
+            rc = enable(c, client);
+        }
     }
     if (rc == 0) {
         buf_append_cstr(&c->out, "Authentication Enabled\n");
@@ -295,9 +304,10 @@ static int print_detail(struct ctl *c, struct client *client, const char *user,
         Etcdserverpb__AuthRoleGetResponse role;
         buf_append_byte(&c->out, '\n');
         rc = fetch_role(c, client, resp->roles[i], &raw, &role);
-        rc = rc != 0 ? rc
-                     : ctl_print_status(
-                           c, print_role_get(&c->printer, buf_slice(&raw), resp->roles[i], &role));
+        if (rc == 0) {
+            rc = ctl_print_status(
+                c, print_role_get(&c->printer, buf_slice(&raw), resp->roles[i], &role));
+        }
         buf_deinit(&raw);
     }
     return rc;

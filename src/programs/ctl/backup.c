@@ -205,7 +205,12 @@ static int status_run(struct ctl *c, struct ctl_backup *b)
 {
     const struct backup_status *s = &b->status;
     int rc = ctl_backup_check_access(b);
-    rc = rc != 0 || c->endpoint_count < 2 ? rc : require_one_cluster(c);
+    if (rc != 0) {
+        return rc;
+    }
+    if (c->endpoint_count >= 2) {
+        rc = require_one_cluster(c);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -272,11 +277,15 @@ static int wait_run(struct ctl *c, struct ctl_backup *b)
 {
     int rc = ctl_backup_poll(b, true, 0);
     int64_t revision = b->cluster_revision;
-    rc = rc != 0 ? rc : ctl_backup_await(b, revision, WAIT_MAX_MS);
-    if (rc == 0) {
-        show_findings(&b->status, BACKUP_WARNING, &c->err);
-        buf_printf(&c->out, "revision %" PRId64 " is in the backup\n", revision);
+    if (rc != 0) {
+        return rc;
     }
+    rc = ctl_backup_await(b, revision, WAIT_MAX_MS);
+    if (rc != 0) {
+        return rc;
+    }
+    show_findings(&b->status, BACKUP_WARNING, &c->err);
+    buf_printf(&c->out, "revision %" PRId64 " is in the backup\n", revision);
     return rc;
 }
 
@@ -286,7 +295,10 @@ static int run(struct ctl *c, const char *usage, int (*body)(struct ctl *c, stru
 {
     struct client *client;
     int rc = ctl_require_args(c, 0, usage);
-    rc = rc != 0 ? rc : ctl_connect(c, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
     }

@@ -178,8 +178,12 @@ int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index)
     }
     utl_log_plainly(LOG_INFO);
     int err = backup_cmd_resolve_time(c->env, c->ctx, c->error);
-    err = err != 0 ? err : objstore_open(&o, &c->fetch.store, c->error);
-    err = err != 0 ? err : trust_load(c);
+    if (err == 0) {
+        err = objstore_open(&o, &c->fetch.store, c->error);
+    }
+    if (err == 0) {
+        err = trust_load(c);
+    }
     const char *key = cli_cstr(c->ctx, cli_text(c->ctx, "backup-key"));
     if (err == 0 && key[0] != '\0') {
         err = cms_key_load(c->env->disk, key, &c->key, c->error);
@@ -240,7 +244,10 @@ int backup_cmd_close(struct backup_cmd *c, int err)
     }
     cms_key_free(c->key);
     mem_free(c->timelines);
-    return err == 0 ? CLI_RC_OK : err == ERR_INVALID ? CLI_RC_BAD_ARGS : CLI_RC_ERROR;
+    if (err == 0) {
+        return CLI_RC_OK;
+    }
+    return err == ERR_INVALID ? CLI_RC_BAD_ARGS : CLI_RC_ERROR;
 }
 
 struct backup_key_query backup_cmd_key_query(struct slice key, bool is_prefix)

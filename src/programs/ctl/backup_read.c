@@ -196,7 +196,10 @@ static int on_version(void *arg, const struct backup_key_version *v)
     end_deletion_line(l);
     int err = l->lines < l->limit ? print_version(l, v) : LIMIT_REACHED;
     bool can_line_grow = l->query.is_prefix && l->deleted_count > 0;
-    return err == 0 && l->lines == l->limit && !can_line_grow ? LIMIT_REACHED : err;
+    if (err == 0 && l->lines == l->limit && !can_line_grow) {
+        return LIMIT_REACHED;
+    }
+    return err;
 }
 
 int ctl_run_backup_log(struct cli_ctx *ctx)
@@ -261,8 +264,14 @@ int ctl_run_backup_get(struct cli_ctx *ctx)
     }
     int err = cmd_open(&c, ctx, 1);
     c.fetch.overrides.no_auth = cli_bool(ctx, "without-auth");
-    err = err != 0 ? err : snapshot_fetch(&c, path, &point);
-    err = err != 0 ? err : utl_db_append_checksum(c.env, path, c.error);
+    if (err != 0) {
+        return backup_cmd_close(&c, err);
+    }
+    err = snapshot_fetch(&c, path, &point);
+    if (err != 0) {
+        return backup_cmd_close(&c, err);
+    }
+    err = utl_db_append_checksum(c.env, path, c.error);
     if (err == 0) {
         backup_cmd_print_point(&c, &point, path);
     }

@@ -145,7 +145,10 @@ static void on_signal(void *arg, int signo)
 static int signals_watch(struct backup_server *m)
 {
     int err = os_signal_watch(m->cmd.env, SIGINT, on_signal, m);
-    return err != 0 ? err : os_signal_watch(m->cmd.env, SIGTERM, on_signal, m);
+    if (err != 0) {
+        return err;
+    }
+    return os_signal_watch(m->cmd.env, SIGTERM, on_signal, m);
 }
 
 static int serve(struct backup_server *m)
@@ -155,7 +158,9 @@ static int serve(struct backup_server *m)
         return err;
     }
     err = node_listen(m->member, &m->member_error);
-    err = err != 0 ? err : signals_watch(m);
+    if (err == 0) {
+        err = signals_watch(m);
+    }
     if (err == 0) {
         node_start(m->member);
         os_loop_run(m->cmd.env);
@@ -263,17 +268,32 @@ static int run(struct backup_server *m)
     const char *dir = cli_cstr(ctx, cli_text(ctx, "dir"));
     bool is_tcp = cli_text(ctx, "listen").len > 0;
     int err = is_tcp ? address_check(m) : 0;
-    err = err != 0 ? err : backup_cmd_open(&m->cmd, 0);
-    err = err != 0 ? err : tmpdir_open(&m->copy, m->cmd.env, dir, m->cmd.error);
-    err = err != 0 || is_tcp ? err : socket_choose(m);
-    if (err == 0) {
-        m->data_dir = tmpdir_path(&m->copy, "data");
-        m->cmd.fetch.has_history = true;
-        m->cmd.fetch.overrides = (struct backup_overrides){true, cli_bool(ctx, "without-auth")};
-        configure(m);
-        err = directory_create(m);
+    if (err != 0) {
+        return err;
     }
-    return err != 0 ? err : serve(m);
+    err = backup_cmd_open(&m->cmd, 0);
+    if (err != 0) {
+        return err;
+    }
+    err = tmpdir_open(&m->copy, m->cmd.env, dir, m->cmd.error);
+    if (err != 0) {
+        return err;
+    }
+    if (!is_tcp) {
+        err = socket_choose(m);
+    }
+    if (err != 0) {
+        return err;
+    }
+    m->data_dir = tmpdir_path(&m->copy, "data");
+    m->cmd.fetch.has_history = true;
+    m->cmd.fetch.overrides = (struct backup_overrides){true, cli_bool(ctx, "without-auth")};
+    configure(m);
+    err = directory_create(m);
+    if (err != 0) {
+        return err;
+    }
+    return serve(m);
 }
 
 int ctl_run_backup_serve(struct cli_ctx *ctx)

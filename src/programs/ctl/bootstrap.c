@@ -104,13 +104,16 @@ static int member_query(struct bootstrap *b, const struct slice *endpoint)
         return rc;
     }
     rc = ctl_fetch_members(c, client, &list);
-    rc = rc != 0 ? rc
-                 : ctl_rpc_pb(c, client, "/etcdserverpb.Maintenance/Status", CTL_RETRYABLE,
-                              &request.base, &etcdserverpb__status_response__descriptor,
-                              &status.base, NULL);
+    if (rc == 0) {
+        rc = ctl_rpc_pb(c, client, "/etcdserverpb.Maintenance/Status", CTL_RETRYABLE, &request.base,
+                        &etcdserverpb__status_response__descriptor, &status.base, NULL);
+    }
     client_destroy(client);
-    if (rc != 0 || list.header == NULL || status.header == NULL) {
-        return rc != 0 ? rc : ctl_bad_reply(c, ERR_MALFORMED);
+    if (rc != 0) {
+        return rc;
+    }
+    if (list.header == NULL || status.header == NULL) {
+        return ctl_bad_reply(c, ERR_MALFORMED);
     }
     rc = members_check(b, &list);
     b->is_running = rc == 0;
@@ -217,6 +220,12 @@ int ctl_run_bootstrap(struct cli_ctx *ctx)
     struct ctl *c = ctl_of(ctx);
     int rc =
         ctl_require_args(c, 0, "bootstrap takes no arguments. Name a machine with --endpoints.");
-    rc = rc != 0 ? rc : ctl_load_settings(c);
-    return rc != 0 ? rc : ctl_bootstrap(c, NULL);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_load_settings(c);
+    if (rc != 0) {
+        return rc;
+    }
+    return ctl_bootstrap(c, NULL);
 }

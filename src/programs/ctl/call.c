@@ -57,7 +57,9 @@ static int send_request(struct ctl *c, struct ctl_exchange *x)
         wire_pb_append(&x->body, x->req);
     }
     int rc = ctl_rpc(c, x->client, call->method, call->flags, buf_slice(&x->body), &x->raw);
-    rc = rc != 0 ? rc : reply_decode(c, x);
+    if (rc == 0) {
+        rc = reply_decode(c, x);
+    }
     if (rc == 0) {
         return 0;
     }
@@ -77,10 +79,25 @@ int ctl_run_call(struct cli_ctx *ctx)
     if (rc == 0 && call->request != NULL) {
         request_make(c, &x);
     }
-    rc = rc != 0 || call->fill == NULL ? rc : call->fill(c, &x);
-    rc = rc != 0 ? rc : ctl_call_connect(c, &x);
-    rc = rc != 0 ? rc : send_request(c, &x);
-    rc = rc != 0 ? rc : call->show(c, &x);
+    if (rc != 0) {
+        goto out;
+    }
+    if (call->fill != NULL) {
+        rc = call->fill(c, &x);
+    }
+    if (rc != 0) {
+        goto out;
+    }
+    rc = ctl_call_connect(c, &x);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = send_request(c, &x);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = call->show(c, &x);
+out:
     if (x.client != NULL) {
         client_destroy(x.client);
     }

@@ -91,7 +91,13 @@ static void show_bar(struct check *k, uint64_t done, uint64_t total)
     double secs = (double)(now_ns(k) - k->start_ns) / 1e9;
     buf_printf(out, "\r %" PRIu64 " / %" PRIu64 " [", done, total);
     for (size_t i = 0; i < WIDTH; i++) {
-        buf_append_byte(out, i < full ? '-' : i == full ? '>' : '_');
+        uint8_t symbol = '_';
+        if (i < full) {
+            symbol = '-';
+        } else if (i == full) {
+            symbol = '>';
+        }
+        buf_append_byte(out, symbol);
     }
     buf_printf(out, "] %6.2f%% %.0f p/s", part * 100, secs > 0 ? (double)done / secs : 0);
     ctl_flush(k->c);
@@ -266,7 +272,10 @@ static int require_empty_prefix(struct check *k, const char *quote)
     wire_range_req_encode(&body, &req);
     int rc = ctl_rpc(c, k->workers[0].client, "/etcdserverpb.KV/Range",
                      CTL_RETRYABLE | CTL_NO_TIMEOUT, buf_slice(&body), &raw);
-    int err = rc != 0 ? 0 : wire_range_resp_decode(buf_slice(&raw), &c->cli->arena, &resp);
+    int err = 0;
+    if (rc == 0) {
+        err = wire_range_resp_decode(buf_slice(&raw), &c->cli->arena, &resp);
+    }
     rc = err != 0 ? ctl_bad_reply(c, err) : rc;
     if (rc == 0 && resp.kv_count > 0) {
         rc = cli_fail(&c->fail, CLI_RC_INVALID_INPUT, "prefix ");
@@ -430,14 +439,21 @@ static int run_perf(struct check *k, const struct load *load)
     k->seconds = PERF_SECONDS;
     k->limit = UINT64_MAX;
     rc = os_signal_watch(c->env, SIGINT, on_interrupt, k);
-    rc = rc == 0 ? 0 : cli_fail(&c->fail, CLI_RC_ERROR, "%s", err_text(rc));
+    if (rc != 0) {
+        rc = cli_fail(&c->fail, CLI_RC_ERROR, "%s", err_text(rc));
+    }
     if (rc != 0) {
         return rc;
     }
     run_load(k);
     os_signal_unwatch(c->env, SIGINT);
     rc = clean_up(k, cli_bool(c->cli, "auto-compact"));
-    rc = rc == 0 && cli_bool(c->cli, "auto-defrag") ? defrag_all(k) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    if (cli_bool(c->cli, "auto-defrag")) {
+        rc = defrag_all(k);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -455,7 +471,10 @@ int ctl_run_check_perf(struct cli_ctx *ctx)
     const struct load *load = NULL;
     struct check k;
     int rc = find_load(c, &load);
-    rc = rc != 0 ? rc : check_open(&k, c, load->perf_clients);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = check_open(&k, c, load->perf_clients);
     if (rc != 0) {
         return rc;
     }
@@ -493,8 +512,18 @@ static int measure(struct check *k, const struct load *load)
         return fail_no_memory_metric(c, "after");
     }
     int rc = delete_keys(k, &revision);
-    rc = rc == 0 && cli_bool(c->cli, "auto-compact") ? compact(k, revision) : rc;
-    rc = rc == 0 && cli_bool(c->cli, "auto-defrag") ? defrag_all(k) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    if (cli_bool(c->cli, "auto-compact")) {
+        rc = compact(k, revision);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (cli_bool(c->cli, "auto-defrag")) {
+        rc = defrag_all(k);
+    }
     if (rc == 0 && print_failures(k)) {
         c->is_quiet = true;
         return c->fail.rc = CLI_RC_ERROR;
@@ -512,14 +541,19 @@ int ctl_run_check_datascale(struct cli_ctx *ctx)
     const struct load *load = NULL;
     struct check k;
     int rc = find_load(c, &load);
-    rc = rc != 0 ? rc : check_open(&k, c, load->scale_clients);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = check_open(&k, c, load->scale_clients);
     if (rc != 0) {
         return rc;
     }
     k.key_bytes = k.value_bytes = SCALE_BYTES;
     k.limit = load->scale_keys;
     rc = require_empty_prefix(&k, "");
-    rc = rc != 0 ? rc : measure(&k, load);
+    if (rc == 0) {
+        rc = measure(&k, load);
+    }
     check_close(&k);
     return rc;
 }

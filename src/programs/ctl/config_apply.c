@@ -85,8 +85,15 @@ static int load(struct ctl *c, const char *path, struct ctl_config *out, struct 
     struct buf text = BUF_INIT;
     struct os_user_file file;
     int err = os_user_file_read(path, CTL_CONFIG_BYTES_MAX, &text, &file, error);
-    err = err != 0 ? err : ctl_config_parse(&c->cli->arena, path, buf_slice(&text), out, error);
-    err = err != 0 ? err : check_permissions(path, &file, out, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = ctl_config_parse(&c->cli->arena, path, buf_slice(&text), out, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = check_permissions(path, &file, out, error);
+out:
     buf_deinit(&text);
     return err;
 }

@@ -140,7 +140,10 @@ int ctl_config_parse(struct arena *a, const char *path, struct slice text, struc
     for (size_t i = 0; err == 0 && i < root->count; i++) {
         err = read_member(&r, root->items[i]);
     }
-    err = err != 0 ? err : check_combination(&r);
+    if (err != 0) {
+        return err;
+    }
+    err = check_combination(&r);
     if (err == 0) {
         *out = r.config;
     }

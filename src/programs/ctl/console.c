@@ -403,8 +403,14 @@ int ctl_run_console(struct cli_ctx *ctx)
     list_init(&s.calls);
     list_init(&s.reports);
     int rc = ctl_require_args(c, 0, "console command accepts no arguments");
-    rc = rc != 0 ? rc : ctl_load_settings(c);
-    rc = rc != 0 ? rc : reports_respond(&s);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_load_settings(c);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = reports_respond(&s);
     if (rc != 0) {
         return rc;
     }

@@ -188,14 +188,26 @@ int ctl_load_settings(struct ctl *c)
         return 0;
     }
     int rc = ctl_apply_env(c);
-    rc = rc != 0 ? rc : ctl_apply_config(c);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = ctl_apply_config(c);
     if (rc == 0 && cli_bool(c->cli, "debug")) {
         buf_append_slice(&c->err, buf_slice(&c->config_note));
         cli_env_dump(c->cli, &c->err);
     }
-    rc = rc != 0 ? rc : ctl_discover(c);
-    rc = rc != 0 ? rc : check_tls_flags(c);
-    rc = rc != 0 ? rc : read_user(c);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = ctl_discover(c);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = check_tls_flags(c);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = read_user(c);
     if (rc == 0 && !print_format_parse(cli_text(c->cli, "write-out"), &c->printer.format)) {
         rc = cli_fail(&c->fail, CLI_RC_BAD_FEATURE, "unsupported output format");
         buf_append_cstr(
@@ -204,7 +216,11 @@ int ctl_load_settings(struct ctl *c)
                 ? ""
                 : "  --write-out (-w) must be one of simple, table, json, fields, protobuf.\n");
     }
-    rc = rc != 0 ? rc : check_endpoints(c, c->endpoints, c->endpoint_count);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = check_endpoints(c, c->endpoints, c->endpoint_count);
+out:
     c->printer.is_hex = cli_bool(c->cli, "hex");
     c->printer.is_interactive = !c->is_etcd_name && os_is_tty(OS_STDOUT);
     c->printer.is_default_format =
@@ -296,7 +312,10 @@ int ctl_connect_target(struct ctl *c, const struct ctl_target *t, struct client 
     struct client *client;
     const struct net_tls_factory *tls = NULL;
     int rc = open_tls(c, t, &tls);
-    rc = rc != 0 ? rc : create(c, t->endpoints, t->count, tls, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = create(c, t->endpoints, t->count, tls, &client);
     if (rc != 0) {
         return rc;
     }
@@ -456,7 +475,9 @@ int ctl_rpc_pb(struct ctl *c, struct client *client, const char *method, unsigne
     struct buf *to = raw != NULL ? raw : &reply;
     wire_pb_append(&body, req);
     int rc = ctl_rpc(c, client, method, flags, buf_slice(&body), to);
-    rc = rc != 0 ? rc : ctl_unpack(c, desc, buf_slice(to), resp);
+    if (rc == 0) {
+        rc = ctl_unpack(c, desc, buf_slice(to), resp);
+    }
     buf_deinit(&body);
     buf_deinit(&reply);
     return rc;

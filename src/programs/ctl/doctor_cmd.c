@@ -115,7 +115,10 @@ int ctl_run_doctor(struct cli_ctx *ctx)
     struct doctor_findings findings;
     struct slice path = cli_text(ctx, "bundle");
     int rc = ctl_require_args(c, 0, "doctor command accepts no arguments");
-    rc = rc != 0 ? rc : ctl_load_settings(c);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_load_settings(c);
     if (rc != 0) {
         return rc;
     }
@@ -124,7 +127,9 @@ int ctl_run_doctor(struct cli_ctx *ctx)
     if (rc == 0) {
         doctor_evaluate(&collector.state, &findings);
         rc = show(&collector, &findings);
-        rc = rc != 0 || path.len == 0 ? rc : write_bundle(&collector, &findings, ctl_cstr(c, path));
+        if (rc == 0 && path.len != 0) {
+            rc = write_bundle(&collector, &findings, ctl_cstr(c, path));
+        }
         if (rc == 0) {
             rc = doctor_exit_status(&findings);
             c->is_quiet = rc != 0; /* the findings replace the error line */

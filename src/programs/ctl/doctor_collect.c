@@ -598,11 +598,15 @@ static void add_backup_findings(struct doctor_collector *col, const struct backu
         const struct backup_cause *p = &backup_causes[s->findings[i].id];
         buf_clear(&text);
         backup_finding_text(&s->findings[i], &text);
+        enum doctor_severity severity = DOCTOR_NOTE;
+        if (p->severity == BACKUP_CRITICAL) {
+            severity = DOCTOR_CRITICAL;
+        } else if (p->severity == BACKUP_WARNING) {
+            severity = DOCTOR_WARNING;
+        }
         rows[i] = (struct doctor_check){.name = "backup",
                                         .identifier = p->problem->name,
-                                        .severity = p->severity == BACKUP_CRITICAL ? DOCTOR_CRITICAL
-                                                    : p->severity == BACKUP_WARNING ? DOCTOR_WARNING
-                                                                                    : DOCTOR_NOTE,
+                                        .severity = severity,
                                         .message = ctl_cstr(col->c, buf_slice(&text)),
                                         .remedy = p->problem->advice,
                                         .is_verbatim = true};

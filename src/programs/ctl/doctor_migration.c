@@ -29,7 +29,10 @@ static bool is_responding_etcd(const struct doctor_member *m)
 /* A negative setting disables the quota. */
 static double quota_of(const struct doctor_member *m)
 {
-    return m->quota_bytes < 0 ? INFINITY : m->quota_bytes > 0 ? m->quota_bytes : NAN;
+    if (m->quota_bytes < 0) {
+        return INFINITY;
+    }
+    return m->quota_bytes > 0 ? m->quota_bytes : NAN;
 }
 
 /* Returns NAN if no quota is known. */

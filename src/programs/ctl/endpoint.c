@@ -210,9 +210,9 @@ int ctl_run_endpoint_health(struct cli_ctx *ctx)
     if (rc == 0) {
         explain_unreachable(&health);
     }
-    rc = rc != 0
-             ? rc
-             : ctl_print_status(c, print_endpoint_health(&c->printer, health.rows, health.count));
+    if (rc == 0) {
+        rc = ctl_print_status(c, print_endpoint_health(&c->printer, health.rows, health.count));
+    }
     if (rc == 0 && has_unhealthy(&health)) {
         rc = cli_fail(&c->fail, CLI_RC_ERROR, "unhealthy cluster");
     }
@@ -274,7 +274,10 @@ int ctl_run_endpoint_status(struct cli_ctx *ctx)
         }
         has_failed = has_failed || !is_ok;
     }
-    rc = rc != 0 ? rc : ctl_print_status(c, print_endpoint_status(&c->printer, rows, n));
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_print_status(c, print_endpoint_status(&c->printer, rows, n));
     if (rc == 0 && has_failed) {
         c->is_quiet = true; /* the errors are already printed */
         rc = CLI_RC_ERROR;
@@ -306,6 +309,12 @@ int ctl_run_endpoint_hashkv(struct cli_ctx *ctx)
         }
         has_failed = has_failed || !is_ok;
     }
-    rc = rc != 0 ? rc : ctl_print_status(c, print_endpoint_hashkv(&c->printer, rows, n));
-    return rc == 0 && has_failed ? CLI_RC_ERROR : rc; /* `fail` holds the last error */
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_print_status(c, print_endpoint_hashkv(&c->printer, rows, n));
+    if (rc == 0 && has_failed) {
+        return CLI_RC_ERROR;
+    }
+    return rc; /* `fail` holds the last error */
 }

@@ -67,7 +67,10 @@ static int files_write(struct install_plan *p)
     for (size_t i = 0; rc == 0 && i < p->file_count; i++) {
         rc = file_write(c, p->files[i].path, buf_slice(&p->files[i].content), p->files[i].mode);
     }
-    return rc != 0 ? rc : ctl_command_run(c, "chown -R cairn:cairn " INSTALL_PKI_DIR);
+    if (rc != 0) {
+        return rc;
+    }
+    return ctl_command_run(c, "chown -R cairn:cairn " INSTALL_PKI_DIR);
 }
 
 static const char *client_url(struct ctl *c, const struct join_entry *e)
@@ -119,9 +122,20 @@ static int unit_start(struct install_plan *p)
     struct ctl *c = p->c;
     bool is_changed = p->file_count > 0;
     int rc = ctl_command_run(c, "systemctl daemon-reload");
-    rc = rc != 0 ? rc : ctl_command_run(c, "systemctl enable cairn");
-    rc = rc != 0 || p->has_data ? rc : ctl_command_run(c, "systemctl stop cairn");
-    rc = rc != 0 ? rc : ctl_command_run(c, "systemctl start --no-block cairn");
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_command_run(c, "systemctl enable cairn");
+    if (rc != 0) {
+        return rc;
+    }
+    if (!p->has_data) {
+        rc = ctl_command_run(c, "systemctl stop cairn");
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_command_run(c, "systemctl start --no-block cairn");
     if (rc == 0 && is_changed && p->has_data) {
         buf_append_cstr(&c->err,
                         "Warning: if the member was already running, the new settings apply "
@@ -140,9 +154,13 @@ static const char *own_client_url(struct install_plan *p)
         advertised[0] != '\0' ? advertised : install_plan_setting(p, "ETCD_LISTEN_CLIENT_URLS");
     const char *first = ctl_cstr(p->c, slice_make(urls, strcspn(urls, ","))),
                *port = strrchr(first, ':');
-    return advertised[0] != '\0' ? first
-           : port != NULL        ? ctl_pki_path(p->c, "https://%s%s", p->self->host, port)
-                                 : client_url(p->c, p->self);
+    if (advertised[0] != '\0') {
+        return first;
+    }
+    if (port != NULL) {
+        return ctl_pki_path(p->c, "https://%s%s", p->self->host, port);
+    }
+    return client_url(p->c, p->self);
 }
 
 /* Makes all later connections go to this member, as root. */
@@ -235,12 +253,16 @@ static int backup_verify(struct ctl *c)
     }
     struct ctl_backup *b = ctl_backup_create(c, client, true);
     rc = ctl_backup_poll(b, true, 0);
-    rc = rc != 0 ? rc
-                 : ctl_backup_await(b, b->cluster_revision,
-                                    (uint64_t)cli_number(c->cli, "wait") / 1000000);
+    if (rc == 0) {
+        rc = ctl_backup_await(b, b->cluster_revision,
+                              (uint64_t)cli_number(c->cli, "wait") / 1000000);
+    }
     ctl_backup_destroy(b);
     client_destroy(client);
-    return rc != 0 ? rc : ctl_run_backup_status(c->cli);
+    if (rc != 0) {
+        return rc;
+    }
+    return ctl_run_backup_status(c->cli);
 }
 
 static int cluster_create(struct install_plan *p)
@@ -264,7 +286,10 @@ static int cluster_create(struct install_plan *p)
     }
     ctl_flush(c);
     rc = ctl_bootstrap(c, &p->list);
-    return rc != 0 || !p->has_backup ? rc : backup_verify(c);
+    if (rc != 0 || !p->has_backup) {
+        return rc;
+    }
+    return backup_verify(c);
 }
 
 int ctl_run_install(struct cli_ctx *ctx)
@@ -272,13 +297,35 @@ int ctl_run_install(struct cli_ctx *ctx)
     struct ctl *c = ctl_of(ctx);
     struct install_plan plan = {.c = c};
     int rc = ctl_require_args(c, 0, "install takes no arguments. List the machines with --join.");
-    rc = rc != 0 ? rc : install_plan_build(&plan);
-    rc = rc != 0 ? rc : connection_prepare(&plan);
-    rc = rc != 0 ? rc : files_write(&plan);
-    rc = rc != 0 ? rc : client_configure(&plan);
-    rc = rc != 0 ? rc : unit_start(&plan);
-    rc = rc != 0 ? rc : start_await(&plan);
-    rc = rc != 0 ? rc : cluster_create(&plan);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = install_plan_build(&plan);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = connection_prepare(&plan);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = files_write(&plan);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = client_configure(&plan);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = unit_start(&plan);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = start_await(&plan);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = cluster_create(&plan);
+out:
     install_plan_deinit(&plan);
     return rc;
 }

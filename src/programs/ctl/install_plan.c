@@ -160,9 +160,18 @@ static int settings_plan(struct install_plan *p)
                    flag_spec(FLAG_ID_REMOVED_RESTORE)->help);
     }
     int rc = setting_require(p, "ETCD_NAME", p->self->name);
-    rc = rc != 0 ? rc : setting_require(p, "CAIRN_JOIN", flag_of(p, "join"));
-    rc = rc != 0 ? rc : setting_require(p, "CAIRN_PKI_DIR", INSTALL_PKI_DIR);
-    rc = rc != 0 ? rc : setting_require(p, "CAIRN_BACKUP_TO", flag_of(p, "backup-to"));
+    if (rc != 0) {
+        return rc;
+    }
+    rc = setting_require(p, "CAIRN_JOIN", flag_of(p, "join"));
+    if (rc != 0) {
+        return rc;
+    }
+    rc = setting_require(p, "CAIRN_PKI_DIR", INSTALL_PKI_DIR);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = setting_require(p, "CAIRN_BACKUP_TO", flag_of(p, "backup-to"));
     if (rc != 0 || p->additions.len == 0) {
         return rc;
     }
@@ -197,9 +206,10 @@ static int address_check(const struct install_plan *p, const struct join_entry *
     struct env_listener *listener;
     struct buf address = BUF_INIT;
     int err = os_resolve(ctl_pki_path(p->c, "%s:0", e->host), &address) != 0 ? ERR_NOT_FOUND : 0;
-    err = err != 0 ? err
-                   : net->ops->listen(net, buf_cstr(&address), &(struct env_listen_options){0},
-                                      on_accept, NULL, &listener);
+    if (err == 0) {
+        err = net->ops->listen(net, buf_cstr(&address), &(struct env_listen_options){0}, on_accept,
+                               NULL, &listener);
+    }
     if (err == 0) {
         listener->ops->close(listener);
     }
@@ -272,8 +282,14 @@ static int list_read(struct install_plan *p)
                  ? 0
                  : FAIL(p, "invalid --join: %s", buf_cstr(&error));
     buf_deinit(&error);
-    rc = rc != 0 ? rc : self_find(p);
-    return rc != 0 ? rc : hosts_check(p);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = self_find(p);
+    if (rc != 0) {
+        return rc;
+    }
+    return hosts_check(p);
 }
 
 /* ---- the CAs ---- */
@@ -302,19 +318,21 @@ static int pki_plan(struct install_plan *p)
     p->member_dir = ctl_pki_path(c, "%s/" CTL_PKI_MEMBER_DIR, p->source_dir);
     p->member_dir = env_exists(c->env->disk, p->member_dir) ? p->member_dir : p->source_dir;
     int rc = ca_read(p, PKI_CLIENT_CA, &p->client_ca);
-    rc = rc != 0 ? rc : ca_read(p, PKI_PEER_CA, &peer_ca);
+    if (rc == 0) {
+        rc = ca_read(p, PKI_PEER_CA, &peer_ca);
+    }
     pki_ca_destroy(peer_ca);
     for (size_t i = 0; rc == 0 && i < ARRAY_LEN(names); i++) {
         struct buf text = BUF_INIT;
         rc = ctl_pki_status(c, pki_file_read(c->env->disk,
                                              ctl_pki_path(c, "%s/%s", p->member_dir, names[i]),
                                              &text, &c->fail.text));
-        rc = rc != 0
-                 ? rc
-                 : file_require(
-                       p, ctl_pki_path(c, INSTALL_PKI_DIR "/%s", names[i]), buf_slice(&text), 0400,
-                       "To keep the installed CAs, use --pki=" INSTALL_PKI_DIR
-                       ". To replace them on a machine without data, move that directory away.");
+        if (rc == 0) {
+            rc = file_require(
+                p, ctl_pki_path(c, INSTALL_PKI_DIR "/%s", names[i]), buf_slice(&text), 0400,
+                "To keep the installed CAs, use --pki=" INSTALL_PKI_DIR
+                ". To replace them on a machine without data, move that directory away.");
+        }
         buf_wipe(&text);
     }
     return rc;
@@ -398,9 +416,19 @@ static int data_plan(struct install_plan *p)
     buf_deinit(&list);
     struct buf drop_in = BUF_INIT;
     buf_printf(&drop_in, "[Unit]\nRequiresMountsFor=%s%s%s\n", dir, wal[0] != '\0' ? " " : "", wal);
-    rc = rc != 0 ? rc : directory_allow(p, dir, &drop_in);
-    rc = rc != 0 ? rc : directory_allow(p, wal, &drop_in);
-    rc = rc != 0 ? rc : drop_in_require(p, "mounts.conf", buf_cstr(&drop_in));
+    if (rc != 0) {
+        goto out;
+    }
+    rc = directory_allow(p, dir, &drop_in);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = directory_allow(p, wal, &drop_in);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = drop_in_require(p, "mounts.conf", buf_cstr(&drop_in));
+out:
     buf_deinit(&drop_in);
     return rc;
 }
@@ -481,12 +509,30 @@ int install_plan_build(struct install_plan *p)
     }
     int rc =
         ctl_is_root() ? 0 : FAIL(p, "install writes to /etc and starts a service. Run it as root");
-    rc = rc != 0 ? rc : settings_read(p);
-    rc = rc != 0 ? rc : list_read(p);
-    rc = rc != 0 ? rc : pki_plan(p);
-    rc = rc != 0 ? rc : data_plan(p);
-    rc = rc != 0 ? rc : backup_plan(p);
-    return rc != 0 ? rc : settings_plan(p); /* its file is written last, when all others exist */
+    if (rc != 0) {
+        return rc;
+    }
+    rc = settings_read(p);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = list_read(p);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = pki_plan(p);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = data_plan(p);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = backup_plan(p);
+    if (rc != 0) {
+        return rc;
+    }
+    return settings_plan(p); /* its file is written last, when all others exist */
 }
 
 void install_plan_deinit(struct install_plan *p)

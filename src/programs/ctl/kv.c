@@ -137,7 +137,10 @@ int ctl_run_get(struct cli_ctx *ctx)
     struct wire_range_req req;
     struct client *client;
     int rc = ctl_get_req(ctx, &req, &c->fail);
-    rc = rc != 0 ? rc : ctl_connect(c, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
     }
@@ -398,9 +401,14 @@ static int send_txn(struct ctl *c, struct client *client, const struct wire_txn_
     int rc =
         ctl_rpc(c, client, "/etcdserverpb.KV/Txn",
                 CTL_NO_TIMEOUT | (is_read ? (unsigned)CTL_RETRYABLE : 0), buf_slice(&body), &raw);
-    int err = rc != 0 ? 0 : wire_txn_resp_decode(buf_slice(&raw), &c->cli->arena, &resp);
+    int err = 0;
+    if (rc == 0) {
+        err = wire_txn_resp_decode(buf_slice(&raw), &c->cli->arena, &resp);
+    }
     rc = err != 0 ? ctl_bad_reply(c, err) : rc;
-    rc = rc != 0 ? rc : ctl_print_status(c, print_txn(&c->printer, buf_slice(&raw), &resp));
+    if (rc == 0) {
+        rc = ctl_print_status(c, print_txn(&c->printer, buf_slice(&raw), &resp));
+    }
     buf_deinit(&body);
     buf_deinit(&raw);
     return rc;
@@ -414,12 +422,17 @@ int ctl_run_txn(struct cli_ctx *ctx)
     struct txn_input in = {
         .c = c, .line = BUF_INIT, .is_interactive = cli_bool(ctx, "interactive")};
     int rc = ctl_require_args(c, 0, "txn command does not accept argument");
-    rc = rc != 0 ? rc : ctl_connect(c, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
     }
     rc = read_txn(&in, &txn);
-    rc = rc != 0 ? rc : send_txn(c, client, &txn);
+    if (rc == 0) {
+        rc = send_txn(c, client, &txn);
+    }
     client_destroy(client);
     buf_deinit(&in.line);
     return rc;

@@ -189,9 +189,19 @@ int ctl_get_req(struct cli_ctx *ctx, struct wire_range_req *out, struct cli_fail
     }
     struct slice consistency = cli_text(ctx, "consistency");
     int rc = ctl_parse_consistency(consistency, consistency, &out->serializable, fail);
-    rc = rc != 0 ? rc : key_range(ctx, &out->key, &out->range_end, fail);
-    rc = rc != 0 ? rc : get_sort(ctx, out, fail);
-    rc = rc != 0 ? rc : get_filters(ctx, out, fail);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = key_range(ctx, &out->key, &out->range_end, fail);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = get_sort(ctx, out, fail);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = get_filters(ctx, out, fail);
+out:
     out->limit = cli_number(ctx, "limit");
     out->revision = positive(ctx, "rev");
     return rc;

@@ -73,7 +73,10 @@ static int fill_time_to_live(struct ctl *c, struct ctl_exchange *x)
     Etcdserverpb__LeaseTimeToLiveRequest *req = x->req;
     int rc = ctl_call_connect(c, x);
     req->keys = cli_bool(c->cli, "keys");
-    return rc != 0 ? rc : lease_id(c, &req->id);
+    if (rc != 0) {
+        return rc;
+    }
+    return lease_id(c, &req->id);
 }
 
 static int show_time_to_live(struct ctl *c, struct ctl_exchange *x)
@@ -208,7 +211,10 @@ static int keep_alive_once(struct keep_alive *k, struct client *client, int64_t 
     if (rc == 0 && k->resp.ttl <= 0) {
         rc = cli_fail(&c->fail, CLI_RC_BAD_CONNECTION, "%s", err_text(ERR_RPC_LEASE_NOT_FOUND));
     }
-    return rc != 0 ? rc : ctl_print_status(c, print_lease_keep_alive(&c->printer, &k->resp));
+    if (rc != 0) {
+        return rc;
+    }
+    return ctl_print_status(c, print_lease_keep_alive(&c->printer, &k->resp));
 }
 
 int ctl_run_lease_keep_alive(struct cli_ctx *ctx)
@@ -218,8 +224,14 @@ int ctl_run_lease_keep_alive(struct cli_ctx *ctx)
     struct keep_alive k = {.c = c};
     int64_t id = 0;
     int rc = ctl_require_args(c, 1, "lease keep-alive command needs lease ID as argument");
-    rc = rc != 0 ? rc : lease_id(c, &id);
-    rc = rc != 0 ? rc : ctl_connect(c, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = lease_id(c, &id);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
     }

@@ -58,7 +58,10 @@ static int transact(struct contender *p, const struct wire_txn_req *txn, struct 
         ctl_rpc(c, p->run.client, "/etcdserverpb.KV/Txn", CTL_NO_TIMEOUT, buf_slice(&body), &raw);
     /* Copy the response to the arena, because `resp` points into it. */
     struct slice kept = slice_make(ctl_cstr(c, buf_slice(&raw)), raw.len);
-    int err = rc != 0 ? 0 : wire_txn_resp_decode(kept, &c->cli->arena, resp);
+    int err = 0;
+    if (rc == 0) {
+        err = wire_txn_resp_decode(kept, &c->cli->arena, resp);
+    }
     buf_deinit(&body);
     buf_deinit(&raw);
     return err != 0 ? ctl_bad_reply(c, err) : rc;
@@ -210,7 +213,9 @@ static int lock(struct contender *p)
         return rc;
     }
     rc = wait_for_predecessors(p);
-    rc = rc != 0 ? rc : get_own_key(p, &raw, &resp, "mutex: session is expired");
+    if (rc == 0) {
+        rc = get_own_key(p, &raw, &resp, "mutex: session is expired");
+    }
     if (rc == 0) {
         p->revision = resp.header.revision;
     } else {
@@ -232,7 +237,9 @@ static int hold(struct contender *p, const char *lost_text, const char *expired_
     struct buf raw = BUF_INIT;
     struct wire_range_resp resp;
     int rc = get_own_key(p, &raw, &resp, lost_text);
-    rc = rc != 0 ? rc : ctl_print_status(c, print_get(&c->printer, buf_slice(&raw), &resp));
+    if (rc == 0) {
+        rc = ctl_print_status(c, print_get(&c->printer, buf_slice(&raw), &resp));
+    }
     buf_deinit(&raw);
     while (rc == 0 && !p->run.is_interrupted && !client_session_is_lost(p->run.session)) {
         ctl_runtime_wait(&p->run);
@@ -249,7 +256,10 @@ static int contender_open(struct contender *p, struct ctl *c, struct client *cli
     ctl_runtime_init(&p->run, c, client);
     p->prefix = make_key(c, ctl_cstr(c, c->cli->args[0]), false, 0);
     int rc = ctl_runtime_open_session(&p->run, ttl);
-    return rc != 0 ? rc : ctl_runtime_catch_signals(&p->run);
+    if (rc != 0) {
+        return rc;
+    }
+    return ctl_runtime_catch_signals(&p->run);
 }
 
 static void contender_close(struct contender *p)
@@ -282,7 +292,9 @@ static int run_locked(struct contender *p, const struct slice *argv, size_t argc
     snprintf(revision, sizeof(revision), "ETCD_LOCK_REV=%" PRId64, p->revision);
     const char *const extra[] = {buf_cstr(&key), revision, NULL};
     int rc = ctl_runtime_exec(&p->run, argv, argc, extra, &end);
-    rc = rc != 0 ? rc : program_status(c, &end);
+    if (rc == 0) {
+        rc = program_status(c, &end);
+    }
     buf_deinit(&key);
     /* the program's error takes precedence over the unlock's */
     struct cli_failure saved_fail = c->fail;
@@ -311,7 +323,9 @@ int ctl_run_lock(struct cli_ctx *ctx)
         return rc;
     }
     rc = contender_open(&p, c, client, cli_number(ctx, "ttl"));
-    rc = rc != 0 ? rc : lock(&p);
+    if (rc == 0) {
+        rc = lock(&p);
+    }
     if (rc == 0) {
         rc = ctx->arg_count > 1 ? run_locked(&p, ctx->args + 1, ctx->arg_count - 1)
                                 : hold(&p, "lock lost on init", "session expired");
@@ -334,7 +348,10 @@ static int campaign(struct contender *p, const char *value)
         (void)!dequeue(p);
         return fail_canceled(p->run.c);
     }
-    return rc != 0 ? rc : hold(p, NULL, "elect: session expired");
+    if (rc != 0) {
+        return rc;
+    }
+    return hold(p, NULL, "elect: session expired");
 }
 
 /* Prints a key-value pair like the result of a `get`. */
@@ -479,7 +496,10 @@ int ctl_run_elect(struct cli_ctx *ctx)
     struct contender p = {0};
     bool is_candidate = ctx->arg_count == 2;
     int rc = ctx->arg_count == 1 || ctx->arg_count == 2 ? 0 : elect_args(ctx, c);
-    rc = rc != 0 ? rc : ctl_connect(c, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
     }

@@ -168,9 +168,10 @@ static int move_to(struct ctl *c, struct client *client, uint64_t leader, uint64
     req.targetid = target;
     int rc = ctl_rpc_pb(c, client, "/etcdserverpb.Maintenance/MoveLeader", CTL_RETRYABLE, &req.base,
                         &etcdserverpb__move_leader_response__descriptor, &resp.base, &raw);
-    rc = rc != 0 ? rc
-                 : ctl_print_status(
-                       c, print_move_leader(&c->printer, buf_slice(&raw), leader, target, &resp));
+    if (rc == 0) {
+        rc = ctl_print_status(
+            c, print_move_leader(&c->printer, buf_slice(&raw), leader, target, &resp));
+    }
     buf_deinit(&raw);
     return rc;
 }
@@ -187,27 +188,34 @@ int ctl_run_move_leader(struct cli_ctx *ctx)
         rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "%s", buf_cstr(&reason));
     }
     buf_deinit(&reason);
-    rc = rc != 0 ? rc : ctl_load_settings(c);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_load_settings(c);
     if (rc == 0 && c->endpoint_count == 0) {
         rc = cli_fail(&c->fail, CLI_RC_BAD_CONNECTION, "etcdclient: no available endpoints");
     }
-    rc = rc != 0 ? rc : find_leader(c, c->endpoints, c->endpoint_count, &client, &leader);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = find_leader(c, c->endpoints, c->endpoint_count, &client, &leader);
     if (rc == 0 && client == NULL) {
         return fail_no_leader(c, c->endpoints, c->endpoint_count);
     }
-    if (rc == 0) {
-        /* cairnctl also accepts a member name. */
-        rc = c->is_etcd_name ? 0 : ctl_resolve_member(c, client, ctx->args[0], &target);
-        bool is_already_leader =
-            !c->is_etcd_name && leader == target && c->printer.format == PRINT_SIMPLE;
-        if (rc == 0 && is_already_leader) {
-            buf_append_slice(&c->out, ctx->args[0]);
-            buf_append_cstr(&c->out, " is already the leader\n");
-        } else if (rc == 0) {
-            rc = move_to(c, client, leader, target);
-        }
-        client_destroy(client);
+    if (rc != 0) {
+        return rc;
     }
+    /* cairnctl also accepts a member name. */
+    rc = c->is_etcd_name ? 0 : ctl_resolve_member(c, client, ctx->args[0], &target);
+    bool is_already_leader =
+        !c->is_etcd_name && leader == target && c->printer.format == PRINT_SIMPLE;
+    if (rc == 0 && is_already_leader) {
+        buf_append_slice(&c->out, ctx->args[0]);
+        buf_append_cstr(&c->out, " is already the leader\n");
+    } else if (rc == 0) {
+        rc = move_to(c, client, leader, target);
+    }
+    client_destroy(client);
     return rc;
 }
 

@@ -97,9 +97,19 @@ static int fill_add(struct ctl *c, struct ctl_exchange *x)
 {
     Etcdserverpb__MemberAddRequest *req = x->req;
     int rc = add_args(c);
-    rc = rc != 0 ? rc : ctl_parse_peer_urls(c, &req->peerurls, &req->n_peerurls);
-    rc = rc != 0 ? rc : ctl_call_connect(c, x);
-    rc = rc != 0 ? rc : check_urls(c, req->peerurls, req->n_peerurls);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = ctl_parse_peer_urls(c, &req->peerurls, &req->n_peerurls);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = ctl_call_connect(c, x);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = check_urls(c, req->peerurls, req->n_peerurls);
+out:
     req->islearner = cli_bool(c->cli, "learner");
     return rc;
 }
@@ -173,7 +183,10 @@ static int fill_member(struct ctl *c, struct ctl_exchange *x)
         rc = ctl_resolve_member(c, x->client, c->cli->args[0], &req->id);
     }
     /* An unknown ID is sent as it is, and the server rejects it. */
-    return rc != 0 || req->id != 0 ? rc : fill_id(c, x);
+    if (rc != 0 || req->id != 0) {
+        return rc;
+    }
+    return fill_id(c, x);
 }
 
 static int show_change(struct ctl *c, struct ctl_exchange *x)
@@ -207,9 +220,18 @@ static int fill_update(struct ctl *c, struct ctl_exchange *x)
 {
     Etcdserverpb__MemberUpdateRequest *req = x->req;
     int rc = fill_member(c, x);
-    rc = rc != 0 ? rc : ctl_parse_peer_urls(c, &req->peerurls, &req->n_peerurls);
-    rc = rc != 0 ? rc : ctl_load_settings(c);
-    return rc != 0 ? rc : check_urls(c, req->peerurls, req->n_peerurls);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_parse_peer_urls(c, &req->peerurls, &req->n_peerurls);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_load_settings(c);
+    if (rc != 0) {
+        return rc;
+    }
+    return check_urls(c, req->peerurls, req->n_peerurls);
 }
 
 const struct ctl_call ctl_member_update = {

@@ -76,7 +76,10 @@ static int endpoints_check(struct ctl *c, const struct join_list *list, size_t *
             ctl_clear_failure(c);
             continue;
         }
-        rc = rc != 0 ? rc : members_check(c, list, &members);
+        if (rc != 0) {
+            return rc;
+        }
+        rc = members_check(c, list, &members);
         if (rc != 0) {
             return rc;
         }
@@ -89,7 +92,10 @@ int ctl_run_member_check(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
     int rc = ctl_require_args(c, 1, "member check needs one argument, the new value of --join");
-    rc = rc != 0 ? rc : ctl_load_settings(c);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_load_settings(c);
     if (rc != 0) {
         return rc;
     }
@@ -100,7 +106,9 @@ int ctl_run_member_check(struct cli_ctx *ctx)
     }
     buf_deinit(&reason);
     size_t responses = 0;
-    rc = rc != 0 ? rc : endpoints_check(c, &list, &responses);
+    if (rc == 0) {
+        rc = endpoints_check(c, &list, &responses);
+    }
     join_list_deinit(&list);
     if (rc == 0 && responses == 0 && !cli_bool(ctx, "allow-unreachable")) {
         rc = cli_fail(&c->fail, CLI_RC_ERROR, "no member responds, so the list cannot be checked");

@@ -170,8 +170,17 @@ static int remove_and_add(struct replace *r, Etcdserverpb__MemberAddResponse *ou
     rc = ctl_runtime_catch_signals(&run);
     /* Members reject changes until they have been connected for a few seconds. */
     c->transient_err = ERR_RPC_UNHEALTHY;
-    rc = rc != 0 || r->old == NULL ? rc : remove_old(r, client);
-    rc = rc != 0 ? rc : add_new(r, client, out);
+    if (rc != 0) {
+        goto out;
+    }
+    if (r->old != NULL) {
+        rc = remove_old(r, client);
+    }
+    if (rc != 0) {
+        goto out;
+    }
+    rc = add_new(r, client, out);
+out:
     c->transient_err = 0;
     ctl_runtime_deinit(&run);
     client_destroy(client);
@@ -233,8 +242,16 @@ static int replace(struct replace *r, Etcdserverpb__MemberAddResponse *out)
         r->url_count = r->old->n_peerurls;
     }
     int rc = r->old == NULL ? 0 : check_stopped(r);
-    rc = rc != 0 || r->old == NULL ? rc : check_quorum(r);
-    return rc != 0 ? rc : remove_and_add(r, out);
+    if (rc != 0) {
+        return rc;
+    }
+    if (r->old != NULL) {
+        rc = check_quorum(r);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    return remove_and_add(r, out);
 }
 
 /* The script can be pasted or piped into a shell on the new member's machine. */
@@ -308,7 +325,10 @@ static int run(struct replace *r)
                                "or remove it with `cairnctl member remove`.");
     }
     rc = replace(r, &added);
-    return rc != 0 ? rc : show(r, &added);
+    if (rc != 0) {
+        return rc;
+    }
+    return show(r, &added);
 }
 
 int ctl_run_member_replace(struct cli_ctx *ctx)
@@ -316,7 +336,10 @@ int ctl_run_member_replace(struct cli_ctx *ctx)
     struct ctl *c = ctl_of(ctx);
     struct replace r = {.c = c};
     int rc = ctl_require_args(c, 1, "member name or ID is not provided");
-    rc = rc != 0 ? rc : ctl_load_settings(c);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_load_settings(c);
     if (rc == 0 && cli_is_changed(ctx, "peer-urls")) {
         rc = ctl_parse_peer_urls(c, &r.urls, &r.url_count);
     }
@@ -325,7 +348,9 @@ int ctl_run_member_replace(struct cli_ctx *ctx)
     }
     rc = doctor_collect(&r.collector, c);
     buf_clear(&c->advice);
-    rc = rc != 0 ? rc : run(&r);
+    if (rc == 0) {
+        rc = run(&r);
+    }
     doctor_collector_deinit(&r.collector);
     return rc;
 }

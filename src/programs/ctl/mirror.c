@@ -67,7 +67,9 @@ static int copy_base(struct mirror *m)
         wire_put_req_encode(&body, &put);
         rc = ctl_rpc(c, m->dest, "/etcdserverpb.KV/Put", CTL_NO_TIMEOUT, buf_slice(&body), &reply);
         m->total += rc == 0 ? 1 : 0;
-        rc = rc != 0 ? rc : ctl_range_pager_next(&pages, &kv);
+        if (rc == 0) {
+            rc = ctl_range_pager_next(&pages, &kv);
+        }
     }
     m->revision = pages.revision;
     ctl_range_pager_deinit(&pages);
@@ -123,7 +125,10 @@ static int copy_events(struct mirror *m, const struct wire_watch_resp *r)
             add_op(m, &r->events[i]);
         }
     }
-    return rc != 0 ? rc : flush_ops(m);
+    if (rc != 0) {
+        return rc;
+    }
+    return flush_ops(m);
 }
 
 static int copy_changes(struct mirror *m)
@@ -169,7 +174,10 @@ static int connect_dest(struct ctl *c, struct client **out)
     ctl_flush(c);
     int rc = ctl_split_user(c, cli_text(ctx, "dest-user"), cli_text(ctx, "dest-password"),
                             "Destination Password: ", &target.user, &target.password);
-    return rc != 0 ? rc : ctl_connect_target(c, &target, out);
+    if (rc != 0) {
+        return rc;
+    }
+    return ctl_connect_target(c, &target, out);
 }
 
 static int mirror(struct mirror *m)
@@ -197,7 +205,9 @@ static int mirror(struct mirror *m)
     if (m->revision <= 0) {
         rc = copy_base(m);
     }
-    rc = rc != 0 ? rc : copy_changes(m);
+    if (rc == 0) {
+        rc = copy_changes(m);
+    }
     exec->ops->timer_stop(exec, &m->report);
     return rc;
 }
@@ -208,8 +218,14 @@ int ctl_run_make_mirror(struct cli_ctx *ctx)
     struct client *client;
     struct mirror m = {0};
     int rc = ctl_require_args(c, 1, "make-mirror takes one destination argument");
-    rc = rc != 0 ? rc : ctl_load_settings(c);
-    rc = rc != 0 ? rc : connect_dest(c, &m.dest);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_load_settings(c);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = connect_dest(c, &m.dest);
     if (rc != 0) {
         return rc;
     }

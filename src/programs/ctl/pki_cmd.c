@@ -81,8 +81,12 @@ static int create_file(struct ctl *c, const char *path, struct slice content, ui
         return file_status(c, "create", path, err);
     }
     err = f->ops->write_at(f, &content, 1, 0);
-    err = err != 0 ? err : f->ops->sync(f);
-    err = err != 0 ? err : env_sync_parent(d, path);
+    if (err == 0) {
+        err = f->ops->sync(f);
+    }
+    if (err == 0) {
+        err = env_sync_parent(d, path);
+    }
     int rc = file_status(c, "write", path, err);
     f->ops->close(f);
     if (rc != 0) {
@@ -133,17 +137,22 @@ int ctl_pki_act_as_root(struct ctl *c, const char *dir)
     struct pki_pair pair = {0};
     struct buf cas = BUF_INIT;
     int err = pki_ca_read(c->env->disk, dir, PKI_CLIENT_CA, &ca, &c->fail.text);
-    err = err != 0 ? err : pki_issue(ca, &r, &pair, &c->fail.text);
-    if (err == 0) {
-        buf_append_slice(&cas, pki_ca_bundle(ca));
-        err =
-            tls_context_create_from(c->env, &conf, &(struct tls_texts){&pair.cert, &pair.key, &cas},
-                                    &c->tls.context, &c->fail.text);
+    if (err != 0) {
+        goto out;
     }
-    if (err == 0) {
-        net_tls_profile_init(&c->tls.profile, c->tls.context);
-        c->tls.profile.alpn = "h2";
+    err = pki_issue(ca, &r, &pair, &c->fail.text);
+    if (err != 0) {
+        goto out;
     }
+    buf_append_slice(&cas, pki_ca_bundle(ca));
+    err = tls_context_create_from(c->env, &conf, &(struct tls_texts){&pair.cert, &pair.key, &cas},
+                                  &c->tls.context, &c->fail.text);
+    if (err != 0) {
+        goto out;
+    }
+    net_tls_profile_init(&c->tls.profile, c->tls.context);
+    c->tls.profile.alpn = "h2";
+out:
     pki_pair_deinit(&pair);
     pki_ca_destroy(ca);
     buf_deinit(&cas);
@@ -160,8 +169,15 @@ int ctl_pki_write_admin(struct ctl *c, const char *dir, const struct pki_pair *c
     struct pki_ca *ca = NULL;
     struct pki_pair pair = {0};
     int err = pki_ca_create(ca_text, &ca, &c->fail.text);
-    err = err != 0 ? err : pki_issue(ca, &r, &pair, &c->fail.text);
-    err = err != 0 ? err : pki_pair_write(c->env->disk, path, &pair, &c->fail.text);
+    if (err != 0) {
+        goto out;
+    }
+    err = pki_issue(ca, &r, &pair, &c->fail.text);
+    if (err != 0) {
+        goto out;
+    }
+    err = pki_pair_write(c->env->disk, path, &pair, &c->fail.text);
+out:
     pki_pair_deinit(&pair);
     pki_ca_destroy(ca);
     return ctl_pki_status(c, err);
@@ -196,13 +212,18 @@ int ctl_pki_create_dir(struct ctl *c, const char *path,
     }
     const char *tmp = ctl_pki_unique_path(c, ctl_pki_path(c, "%s.tmp", path));
     int rc = file_status(c, "create", path, d->ops->mkdir(d, tmp, 0700));
-    if (rc == 0) {
-        rc = fill(c, tmp, arg);
-        /* This fails if another process has created the directory and a file in it meanwhile. */
-        rc = rc != 0 ? rc : file_status(c, "create", path, d->ops->rename(d, tmp, path));
-        rc = rc != 0 ? rc : file_status(c, "sync", path, env_sync_parent(d, path));
-        (void)env_remove_all(d, tmp);
+    if (rc != 0) {
+        return rc;
     }
+    rc = fill(c, tmp, arg);
+    /* This fails if another process has created the directory and a file in it meanwhile. */
+    if (rc == 0) {
+        rc = file_status(c, "create", path, d->ops->rename(d, tmp, path));
+    }
+    if (rc == 0) {
+        rc = file_status(c, "sync", path, env_sync_parent(d, path));
+    }
+    (void)env_remove_all(d, tmp);
     return rc;
 }
 
@@ -231,13 +252,18 @@ static int fill_pki_dir(struct ctl *c, const char *dir, void *arg)
         struct pki_pair ca = {0};
         rc = ctl_pki_status(
             c, pki_ca_generate(side, ctl_pki_now_s(c), *validity_s, &ca, &c->fail.text));
-        rc = rc != 0 ? rc : ctl_pki_write_ca(c, member_dir, side, &ca);
+        if (rc == 0) {
+            rc = ctl_pki_write_ca(c, member_dir, side, &ca);
+        }
         if (rc == 0 && side == PKI_CLIENT_CA) {
             rc = ctl_pki_write_admin(c, dir, &ca);
         }
         pki_pair_deinit(&ca);
     }
-    return rc != 0 ? rc : write_backup_keys(c, dir, member_dir);
+    if (rc != 0) {
+        return rc;
+    }
+    return write_backup_keys(c, dir, member_dir);
 }
 
 static int run_init(struct cli_ctx *ctx)
@@ -246,8 +272,14 @@ static int run_init(struct cli_ctx *ctx)
     const char *dir = ctl_pki_dir(c);
     int64_t validity_s = 0;
     int rc = ctl_require_args(c, 0, "pki init takes no arguments. Name the directory with --dir.");
-    rc = rc != 0 ? rc : ctl_pki_validity(c, "ca-validity", &validity_s);
-    rc = rc != 0 ? rc : ctl_pki_create_dir(c, dir, fill_pki_dir, &validity_s);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_pki_validity(c, "ca-validity", &validity_s);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_pki_create_dir(c, dir, fill_pki_dir, &validity_s);
     if (rc == 0) {
         buf_printf(&c->out,
                    "Created %s. Next steps:\n"
@@ -294,7 +326,10 @@ static int issue(struct ctl *c, const char *ca_dir, const char *out_dir,
     struct pki_ca *ca = NULL;
     struct pki_pair pair = {0};
     int err = pki_ca_read(c->env->disk, ca_dir, PKI_CLIENT_CA, &ca, &c->fail.text);
-    int rc = ctl_pki_status(c, err != 0 ? err : pki_issue(ca, r, &pair, &c->fail.text));
+    if (err == 0) {
+        err = pki_issue(ca, r, &pair, &c->fail.text);
+    }
+    int rc = ctl_pki_status(c, err);
     if (rc == 0) {
         rc = write_pem(c, ca_dir, out_dir, r, &pair);
     }
@@ -324,8 +359,14 @@ static int run_issue(struct cli_ctx *ctx)
         out_dir = ca_dir == dir ? "." : ctl_pki_path(c, "%s/" CTL_PKI_CLIENTS_DIR, dir);
     }
     int rc = check_name(c, r.name);
-    rc = rc != 0 ? rc : ctl_pki_validity(c, "validity", &r.validity_s);
-    return rc != 0 ? rc : issue(c, ca_dir, out_dir, &r);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_pki_validity(c, "validity", &r.validity_s);
+    if (rc != 0) {
+        return rc;
+    }
+    return issue(c, ca_dir, out_dir, &r);
 }
 
 /* ---- commands ---- */

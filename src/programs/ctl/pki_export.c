@@ -84,7 +84,10 @@ static int certificates_issue(struct etcd_export *e, const char *pki_dir,
         is_shared =
             err == 0 && side == PKI_CLIENT_CA && pki_ca_is_shared(c->env->disk, pki_dir, ca);
         request.hosts = side == PKI_CLIENT_CA ? *client_hosts : *peer_hosts;
-        rc = ctl_pki_status(c, err != 0 ? err : side_issue(e, side, ca, request));
+        if (err == 0) {
+            err = side_issue(e, side, ca, request);
+        }
+        rc = ctl_pki_status(c, err);
         pki_ca_destroy(ca);
     }
     setting_add(e, "ETCD_CLIENT_CERT_AUTH", "true");
@@ -203,8 +206,10 @@ static int member_read(struct etcd_export *e)
         buf_append_cstr(&c->advice,
                         "  Run it as root on a member. To issue only certificates, add --hosts.\n");
     }
-    rc =
-        rc != 0 ? rc : ctl_pki_status(c, cert_renewal_create(c->env, &config, &pki, &c->fail.text));
+    if (rc != 0) {
+        goto out;
+    }
+    rc = ctl_pki_status(c, cert_renewal_create(c->env, &config, &pki, &c->fail.text));
     if (rc == 0 && pki != NULL) {
         rc = certificates_issue(e, flag_text(&flags, FLAG_ID_PKI_DIR),
                                 cert_renewal_hosts(pki, false), cert_renewal_hosts(pki, true));
@@ -212,6 +217,7 @@ static int member_read(struct etcd_export *e)
     if (rc == 0 && (rc = files_complete(e)) == 0) {
         settings_add(e, &config);
     }
+out:
     cert_renewal_destroy(pki);
     config_deinit(&config);
     flags_deinit(&flags);
@@ -225,10 +231,14 @@ static int hosts_read(struct etcd_export *e, const char *list)
     struct ctl *c = e->c;
     struct strv hosts = {0};
     int rc = ctl_pki_status(c, pki_hosts_add_list(&hosts, list, "hosts", &c->fail.text));
-    rc = rc != 0 ? rc
-                 : certificates_issue(e, ctl_cstr(c, cli_text(c->cli, "pki-dir")), &hosts, &hosts);
+    if (rc == 0) {
+        rc = certificates_issue(e, ctl_cstr(c, cli_text(c->cli, "pki-dir")), &hosts, &hosts);
+    }
     strv_deinit(&hosts);
-    return rc != 0 ? rc : files_complete(e);
+    if (rc != 0) {
+        return rc;
+    }
+    return files_complete(e);
 }
 
 static void result_print(struct etcd_export *e, bool has_settings_file)

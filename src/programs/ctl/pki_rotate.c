@@ -140,8 +140,14 @@ static int load(struct rotation *r)
     r->lowest = PHASE_FINISH;
     for (enum pki_side side = 0; rc == 0 && side < PKI_SIDES; side++) {
         rc = read_or_generate(r, side);
-        rc = rc != 0 ? rc : derive_phases(r, side);
-        rc = rc != 0 ? rc : find_local_phase(r, side);
+        if (rc != 0) {
+            return rc;
+        }
+        rc = derive_phases(r, side);
+        if (rc != 0) {
+            return rc;
+        }
+        rc = find_local_phase(r, side);
     }
     return rc;
 }
@@ -153,9 +159,10 @@ static int fill_state_dir(struct ctl *c, const char *dir, void *arg)
     for (enum pki_side side = 0; rc == 0 && side < PKI_SIDES; side++) {
         const struct pki_pair *files = r->files[side];
         rc = ctl_pki_write_ca(c, ctl_pki_path(c, "%s/old", dir), side, &files[PHASE_OLD]);
-        rc = rc != 0
-                 ? rc
-                 : ctl_pki_write_ca(c, ctl_pki_path(c, "%s/new", dir), side, &files[PHASE_RETIRE]);
+        if (rc != 0) {
+            return rc;
+        }
+        rc = ctl_pki_write_ca(c, ctl_pki_path(c, "%s/new", dir), side, &files[PHASE_RETIRE]);
     }
     return rc;
 }
@@ -188,7 +195,9 @@ static int close_state_dir(struct rotation *r, enum phase step, const char *to,
         return ctl_pki_status(c, err);
     }
     err = env_sync_parent(d, to);
-    err = err != 0 ? err : env_remove_all(d, unneeded);
+    if (err == 0) {
+        err = env_remove_all(d, unneeded);
+    }
     if (err != 0) {
         (void)pki_file_error(d, "remove", unneeded, err, &c->fail.text);
         buf_printf(&c->fail.text,
@@ -304,7 +313,9 @@ static int poll_member(const struct rotation *r, const Etcdserverpb__Member *m, 
         rc = ctl_rpc(c, client, "/cairnpb.Health/Status", CTL_RETRYABLE, SLICE_NULL, &reply);
         client_destroy(client);
     }
-    rc = rc != 0 ? rc : ctl_unpack(c, report.base.descriptor, buf_slice(&reply), &report.base);
+    if (rc == 0) {
+        rc = ctl_unpack(c, report.base.descriptor, buf_slice(&reply), &report.base);
+    }
     if (rc != 0 && c->error.code != GRPC_UNIMPLEMENTED) {
         rc = ctl_fail_member(c, m,
                              ctl_pki_path(c, "cannot be checked, so nothing was changed: %s",
@@ -366,11 +377,12 @@ static int check_client(const struct rotation *r, const char *path, const char *
 {
     int verdict;
     int rc = check_against_old_ca(r, path, &verdict);
-    return rc != 0 || verdict != 0
-               ? rc
-               : cli_fail(&r->c->fail, CLI_RC_ERROR,
-                          "%s is from the old CA, so this step would lock its client out. %s", path,
-                          remedy);
+    if (rc != 0 || verdict != 0) {
+        return rc;
+    }
+    return cli_fail(&r->c->fail, CLI_RC_ERROR,
+                    "%s is from the old CA, so this step would lock its client out. %s", path,
+                    remedy);
 }
 
 /* Checks the certificate that this command connects with. */
@@ -378,9 +390,10 @@ static int check_caller(const struct rotation *r)
 {
     int rc = ctl_load_settings(r->c);
     const char *path = ctl_cstr(r->c, cli_text(r->c->cli, "cert"));
-    return rc != 0 || path[0] == '\0'
-               ? rc
-               : check_client(r, path, "Connect with the admin.pem that the step switch wrote.");
+    if (rc != 0 || path[0] == '\0') {
+        return rc;
+    }
+    return check_client(r, path, "Connect with the admin.pem that the step switch wrote.");
 }
 
 /* Checks the certificates that `pki issue` left. */
@@ -461,7 +474,10 @@ static int cancel(struct rotation *r)
         rc = write_phase(r, side, PHASE_OLD);
     }
     const char *tmp = ctl_pki_unique_path(c, ctl_pki_path(c, "%s.tmp", r->state_dir));
-    rc = rc != 0 ? rc : close_state_dir(r, STEP_CANCEL, tmp, tmp);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = close_state_dir(r, STEP_CANCEL, tmp, tmp);
     if (rc == 0) {
         buf_printf(&c->out,
                    "The rotation is canceled. Copy the files in %s to the --pki-dir of every "
@@ -496,10 +512,19 @@ static int run_step(struct rotation *r, enum phase step)
     int rc = check_validity_flag(r);
     if (rc == 0 && step == PHASE_RETIRE) {
         rc = check_caller(r);
-        rc = rc != 0 ? rc : check_clients(r);
+        if (rc != 0) {
+            return rc;
+        }
+        rc = check_clients(r);
     }
-    rc = rc != 0 ? rc : check_members(r, step);
-    rc = rc != 0 ? rc : apply(r, step);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = check_members(r, step);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = apply(r, step);
     if (rc == 0 && step != PHASE_FINISH) {
         print_next(r, step);
     }
@@ -533,7 +558,9 @@ static int lock_dir(const struct rotation *r, struct env_file **out)
                         r->member_dir);
     }
     int err = d->ops->open(d, path, ENV_OPEN_WRITE | ENV_OPEN_CREATE, 0600, out);
-    err = err != 0 ? err : (*out)->ops->lock(*out, ENV_LOCK_FLOCK_EX);
+    if (err == 0) {
+        err = (*out)->ops->lock(*out, ENV_LOCK_FLOCK_EX);
+    }
     if (err == ERR_LOCKED) {
         return cli_fail(&c->fail, CLI_RC_ERROR,
                         "another `cairnctl pki rotate-ca` is running in %s. Wait until it ends.",
@@ -551,13 +578,20 @@ int ctl_run_pki_rotate_ca(struct cli_ctx *ctx)
     r.member_dir = ctl_pki_path(c, "%s/" CTL_PKI_MEMBER_DIR, r.dir);
     r.state_dir = ctl_pki_path(c, "%s/rotation", r.dir);
     int rc = parse_step(c, &step);
-    rc = rc != 0 ? rc : lock_dir(&r, &lock);
-    rc = rc != 0 ? rc : load(&r);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = lock_dir(&r, &lock);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = load(&r);
     if (rc == 0 && step == PHASE_OLD) {
         print_next(&r, r.lowest);
     } else if (rc == 0) {
         rc = step == STEP_CANCEL ? cancel(&r) : run_step(&r, step);
     }
+out:
     for (size_t side = 0; side < PKI_SIDES; side++) {
         pki_ca_destroy(r.old_cas[side]);
         pki_ca_destroy(r.new_cas[side]);

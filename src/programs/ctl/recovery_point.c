@@ -153,7 +153,10 @@ static int open_revision(struct ctl_recovery_point *s, struct backup_cmd *b)
     const struct backup_target t = {.kind = BACKUP_TO_REVISION, .at = s->revision};
     int err = backup_fetch_point(&b->fetch, b->timelines[b->chosen].timeline, t, s->file, &point,
                                  b->error);
-    return err != 0 ? err : file_open(s, b);
+    if (err != 0) {
+        return err;
+    }
+    return file_open(s, b);
 }
 
 static int open_before_delete(struct ctl_recovery_point *s, struct backup_cmd *b, struct slice key)
@@ -162,7 +165,9 @@ static int open_before_delete(struct ctl_recovery_point *s, struct backup_cmd *b
     b->fetch.has_history = true;
     while (err == 0) {
         err = open_revision(s, b);
-        err = err != 0 ? err : find_version_before_deletion(s, b, key);
+        if (err == 0) {
+            err = find_version_before_deletion(s, b, key);
+        }
         if (err != ERR_AGAIN) {
             return err;
         }
@@ -268,7 +273,10 @@ int ctl_recovery_point_open_at(struct ctl_recovery_point *s, struct backup_cmd *
 {
     int err = directory_open(s, b, dir);
     s->revision = revision;
-    return err != 0 ? err : open_revision(s, b);
+    if (err != 0) {
+        return err;
+    }
+    return open_revision(s, b);
 }
 
 int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b, const char *dir,
@@ -285,5 +293,8 @@ int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b, 
     }
     err = backup_cmd_fetch_point(b, s->file, &point);
     s->revision = point.revision;
-    return err != 0 ? err : file_open(s, b);
+    if (err != 0) {
+        return err;
+    }
+    return file_open(s, b);
 }

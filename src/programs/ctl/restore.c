@@ -247,17 +247,22 @@ static int tls_open(struct restore *r, struct buf *error)
             : flag_set(&r->flags, FLAG_ID_PKI_EXTRA_HOSTS,
                        ctl_pki_path(r->c, "127.0.0.1%s%s", hosts[0] != '\0' ? "," : "", hosts),
                        FLAG_BY_COMMAND, error);
-    err = err != 0 ? err : cert_renewal_create(r->env, &r->config, &r->tls.pki, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = cert_renewal_create(r->env, &r->config, &r->tls.pki, error);
     if (err == 0 && server_tls_open_peer(&r->tls, r->env, &r->config, error) != SERVER_TLS_OK) {
         err = ERR_INVALID;
     }
     if (err == 0 && r->tls.pki != NULL) {
         server_tls_watch_start(&r->tls_watch, r->env, &r->tls);
     }
+out:
     config_infer_local_address(&r->config);
-    return err != 0 || r->config.local_address[0] == '\0'
-               ? err
-               : os_env_source_set(r->env, r->config.local_address);
+    if (err != 0 || r->config.local_address[0] == '\0') {
+        return err;
+    }
+    return os_env_source_set(r->env, r->config.local_address);
 }
 
 /* Prefers the unit, because a shell may still have the variables of another cluster. */
@@ -662,8 +667,15 @@ int ctl_run_rejoin(struct cli_ctx *ctx)
                         "rejoin needs the hexadecimal ID that `cairnctl restore` has printed");
     }
     int rc = restore_open(&r, c);
-    rc = rc != 0 ? rc : member_enter(&r);
-    rc = rc != 0 ? rc : ctl_pki_status(c, manual_restore_rejoin(&r.options, id, &c->fail.text));
+    if (rc != 0) {
+        goto out;
+    }
+    rc = member_enter(&r);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = ctl_pki_status(c, manual_restore_rejoin(&r.options, id, &c->fail.text));
+out:
     restore_close(&r);
     return rc;
 }

@@ -43,7 +43,9 @@ int ctl_runtime_catch_signals(struct ctl_runtime *r)
 {
     r->has_signals = true;
     int err = os_signal_watch(r->c->env, SIGINT, on_signal, r);
-    err = err != 0 ? err : os_signal_watch(r->c->env, SIGTERM, on_signal, r);
+    if (err == 0) {
+        err = os_signal_watch(r->c->env, SIGTERM, on_signal, r);
+    }
     return err == 0 ? 0 : cli_fail(&r->c->fail, CLI_RC_ERROR, "%s", err_text(err));
 }
 
@@ -93,7 +95,10 @@ int ctl_runtime_range(struct ctl_runtime *r, const struct wire_range_req *req, s
     wire_range_req_encode(&body, req);
     int rc = ctl_rpc(r->c, r->client, "/etcdserverpb.KV/Range", CTL_RETRYABLE | CTL_NO_TIMEOUT,
                      buf_slice(&body), raw);
-    int err = rc != 0 ? 0 : wire_range_resp_decode(buf_slice(raw), arena, resp);
+    int err = 0;
+    if (rc == 0) {
+        err = wire_range_resp_decode(buf_slice(raw), arena, resp);
+    }
     buf_deinit(&body);
     return err != 0 ? ctl_bad_reply(r->c, err) : rc;
 }
@@ -140,7 +145,9 @@ int ctl_runtime_exec(struct ctl_runtime *r, const struct slice *argv, size_t arg
     words[argc] = NULL;
     ctl_flush(c); /* earlier output must precede the program's */
     int err = os_signal_watch(c->env, SIGCHLD, on_child, r);
-    err = err != 0 ? err : os_spawn(words, env_extra, &pid);
+    if (err == 0) {
+        err = os_spawn(words, env_extra, &pid);
+    }
     int rc = err == 0 ? 0 : fail_exec(c, words[0], err);
     while (rc == 0 && !os_child_try_wait(pid, out)) {
         os_loop_run(c->env);

@@ -36,7 +36,9 @@ int ctl_command_run(struct ctl *c, const char *command)
     memcpy(argv, words.items, words.count * sizeof(argv[0]));
     ctl_flush(c);
     int err = os_spawn(argv, NULL, &pid);
-    err = err != 0 ? err : os_child_wait(pid, &status);
+    if (err == 0) {
+        err = os_child_wait(pid, &status);
+    }
     strv_deinit(&words);
     if (err == 0 && status.code == 0 && status.signo == 0) {
         return 0;
@@ -409,8 +411,12 @@ int ctl_service_config_build(struct ctl *c, struct flags *f, struct config *out)
                                   : config_load_file(f, c->env->disk, file, &cause) < 0 &&
                                         config_load_extension_variables(f, &cause) < 0;
     int err = is_loaded ? config_expand_join(f, &cause) : ERR_INVALID;
-    err = err != 0 ? err : config_check(f, false, &cause);
-    err = err != 0 ? err : config_build(f, "", out, &cause);
+    if (err == 0) {
+        err = config_check(f, false, &cause);
+    }
+    if (err == 0) {
+        err = config_build(f, "", out, &cause);
+    }
     int rc = err == 0 ? 0
                       : cli_fail(&c->fail, CLI_RC_ERROR, "cannot use the member's settings: %s",
                                  buf_cstr(&cause));

@@ -257,8 +257,15 @@ static int save_to(struct save *s, struct client *client)
     log_info("created temporary db file", LOG_STR("path", s->part));
     s->start_ms = env_mono_ms(c->env);
     int rc = confirm_current(s, client);
-    rc = rc != 0 ? rc : fetch(s, client);
-    rc = rc != 0 ? rc : finish(s);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = fetch(s, client);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = finish(s);
+out:
     if (s->file != NULL) {
         s->file->ops->close(s->file);
     }
@@ -319,7 +326,10 @@ int ctl_run_snapshot_save(struct cli_ctx *ctx)
                               c->printer.rules.has_plain_snapshots
                                   ? "snapshot save expects one argument"
                                   : "snapshot save expects one argument <filename>");
-    rc = rc != 0 ? rc : ctl_load_settings(c);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_load_settings(c);
     if (rc != 0) {
         return rc;
     }
@@ -342,11 +352,12 @@ int ctl_run_snapshot_save(struct cli_ctx *ctx)
             "the snapshot again with all members in --endpoints",
             LOG_STR("endpoint", s.endpoint));
     }
-    if (rc == 0) {
-        buf_printf(&c->out, "Snapshot saved at %s\n", s.path);
-        if (s.version[0] != '\0' && !c->printer.rules.has_plain_snapshots) {
-            buf_printf(&c->out, "Server version %s\n", s.version);
-        }
+    if (rc != 0) {
+        return rc;
+    }
+    buf_printf(&c->out, "Snapshot saved at %s\n", s.path);
+    if (s.version[0] != '\0' && !c->printer.rules.has_plain_snapshots) {
+        buf_printf(&c->out, "Server version %s\n", s.version);
     }
     return rc;
 }

@@ -58,13 +58,22 @@ static int session_open(struct cli_ctx *ctx, const char *method, struct session 
     c->targets_one_member = true;
     int rc = ctl_require_args(
         c, 0, "standby commands take no arguments. Name the standby with --endpoints.");
-    rc = rc != 0 ? rc : ctl_load_settings(c);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_load_settings(c);
     if (rc == 0 && c->endpoint_count != 1) {
         rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                       "a standby is one server. Give only its URL in --endpoints");
     }
-    rc = rc != 0 ? rc : ctl_connect(c, &s->client);
-    return rc != 0 ? rc : call(s, method, false);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_connect(c, &s->client);
+    if (rc != 0) {
+        return rc;
+    }
+    return call(s, method, false);
 }
 
 static int session_close(struct session *s, int rc)
@@ -226,7 +235,10 @@ static int run_status(struct cli_ctx *ctx)
 {
     struct session s;
     int rc = session_open(ctx, STANDBY "Status", &s);
-    return session_close(&s, rc != 0 ? rc : status_print(&s));
+    if (rc == 0) {
+        rc = status_print(&s);
+    }
+    return session_close(&s, rc);
 }
 
 /* ---- verify ---- */
@@ -253,7 +265,10 @@ static int run_verify(struct cli_ctx *ctx)
                           "the standby restarted during the verification. Run the command again");
         }
     }
-    return session_close(&s, rc != 0 ? rc : status_print(&s));
+    if (rc == 0) {
+        rc = status_print(&s);
+    }
+    return session_close(&s, rc);
 }
 
 /* ---- promote and reseed ---- */
@@ -348,7 +363,10 @@ static int run_reseed(struct cli_ctx *ctx)
     struct session s;
     int rc = session_open(ctx, STANDBY "Reseed", &s);
     uint64_t cluster_id = s.status.cluster_id;
-    rc = rc != 0 ? rc : stages_await(&s, true);
+    if (rc != 0) {
+        return session_close(&s, rc);
+    }
+    rc = stages_await(&s, true);
     if (rc == 0 && is_promoted(&s)) {
         rc = cli_fail(&s.c->fail, CLI_RC_ERROR, "this member was promoted, and has no source");
     } else if (rc == 0 && s.status.cluster_id == cluster_id) {
@@ -390,10 +408,20 @@ static int run_promote(struct cli_ctx *ctx)
     int rc = session_open(ctx, STANDBY "Status", &s);
     if (rc == 0 && !is_promoted(&s)) {
         rc = is_forced ? force_confirm(&s) : 0;
-        rc = rc != 0 ? rc : call(&s, STANDBY "Promote", is_forced);
-        rc = rc != 0 ? rc : promotion_await(&s);
+        if (rc != 0) {
+            goto out;
+        }
+        rc = call(&s, STANDBY "Promote", is_forced);
+        if (rc != 0) {
+            goto out;
+        }
+        rc = promotion_await(&s);
     }
-    return session_close(&s, rc != 0 ? rc : status_print(&s));
+out:
+    if (rc == 0) {
+        rc = status_print(&s);
+    }
+    return session_close(&s, rc);
 }
 
 static const struct cli_flag promote_flags[] = {

@@ -44,9 +44,15 @@ int tmpdir_open(struct tmpdir *s, struct env *env, const char *dir, struct buf *
                    dir);
     } else {
         err = err == ERR_EXISTS ? 0 : err;
-        err = err != 0 ? err : lock_acquire(s, lock_path);
-        err = err != 0 ? err : env_remove_all(disk, s->copy);
-        err = err != 0 ? err : disk->ops->mkdir(disk, s->copy, DIR_MODE);
+        if (err == 0) {
+            err = lock_acquire(s, lock_path);
+        }
+        if (err == 0) {
+            err = env_remove_all(disk, s->copy);
+        }
+        if (err == 0) {
+            err = disk->ops->mkdir(disk, s->copy, DIR_MODE);
+        }
         if (err == ERR_LOCKED) {
             buf_printf(error, "another command is using %s. Choose another directory with --dir",
                        dir);
@@ -56,10 +62,12 @@ int tmpdir_open(struct tmpdir *s, struct env *env, const char *dir, struct buf *
         }
     }
     mem_free(lock_path);
-    if (err == 0) { /* if the handlers cannot be installed, the next run cleans up */
-        (void)!os_signal_watch(env, SIGINT, on_signal, s);
-        (void)!os_signal_watch(env, SIGTERM, on_signal, s);
+    if (err != 0) {
+        return err;
     }
+    /* If the handlers cannot be installed, the next run cleans up. */
+    (void)!os_signal_watch(env, SIGINT, on_signal, s);
+    (void)!os_signal_watch(env, SIGTERM, on_signal, s);
     return err;
 }
 

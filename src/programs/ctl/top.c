@@ -161,14 +161,20 @@ static int compare_rows(const void *a, const void *b, void *order)
 {
     double x = sort_key(a, *(enum top_order *)order), y = sort_key(b, *(enum top_order *)order);
     int by_name = strcmp(((const struct top_row *)a)->name, ((const struct top_row *)b)->name);
-    return x != y ? (x < y ? 1 : -1) : by_name;
+    if (x != y) {
+        return x < y ? 1 : -1;
+    }
+    return by_name;
 }
 
 static int compare_slow(const void *a, const void *b)
 {
     uint64_t x = ((const struct top_slow *)a)->request->took_ns;
     uint64_t y = ((const struct top_slow *)b)->request->took_ns;
-    return x == y ? 0 : x < y ? 1 : -1;
+    if (x == y) {
+        return 0;
+    }
+    return x < y ? 1 : -1;
 }
 
 void top_sort(struct top *t, enum top_order order)
@@ -325,9 +331,11 @@ static void print_slow(const struct top *t, unsigned columns, size_t max, struct
 
 void top_print(const struct top *t, unsigned columns, size_t rows, struct buf *out)
 {
-    columns = columns < TOP_COLUMNS_MIN   ? TOP_COLUMNS_MIN
-              : columns > TOP_COLUMNS_MAX ? TOP_COLUMNS_MAX
-                                          : columns;
+    if (columns < TOP_COLUMNS_MIN) {
+        columns = TOP_COLUMNS_MIN;
+    } else if (columns > TOP_COLUMNS_MAX) {
+        columns = TOP_COLUMNS_MAX;
+    }
     for (size_t i = 0; i < t->member_count; i++) {
         buf_printf(out, "%s: event loop busy %.0f %%\n", t->members[i].endpoint,
                    t->members[i].cpu * 100);

@@ -72,10 +72,15 @@ static int sample_all(struct poller *w)
 
 static bool order_of(struct slice name, enum top_order *out)
 {
-    *out = slice_equal_cstr(name, "requests") ? TOP_BY_REQUESTS
-           : slice_equal_cstr(name, "in")     ? TOP_BY_RECEIVED
-           : slice_equal_cstr(name, "out")    ? TOP_BY_SENT
-                                              : TOP_BY_CPU;
+    if (slice_equal_cstr(name, "requests")) {
+        *out = TOP_BY_REQUESTS;
+    } else if (slice_equal_cstr(name, "in")) {
+        *out = TOP_BY_RECEIVED;
+    } else if (slice_equal_cstr(name, "out")) {
+        *out = TOP_BY_SENT;
+    } else {
+        *out = TOP_BY_CPU;
+    }
     return *out != TOP_BY_CPU || slice_equal_cstr(name, "cpu");
 }
 
@@ -169,7 +174,10 @@ int ctl_run_top(struct cli_ctx *ctx)
     struct slice *endpoints;
     size_t count;
     int rc = check_flags(c, &w.order);
-    rc = rc != 0 ? rc : ctl_endpoints(c, &endpoints, &count);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_endpoints(c, &endpoints, &count);
     if (rc == 0 && c->printer.format != PRINT_SIMPLE && c->printer.format != PRINT_JSON) {
         rc = ctl_print_status(c, ERR_UNSUPPORTED);
     }
@@ -178,7 +186,9 @@ int ctl_run_top(struct cli_ctx *ctx)
     }
     wire_append_u64(&w.body, 1, LARGEST_MAX);
     rc = connect_all(&w, endpoints, count);
-    rc = rc != 0 ? rc : poll_loop(&w);
+    if (rc == 0) {
+        rc = poll_loop(&w);
+    }
     for (size_t i = 0; i < w.count; i++) {
         if (w.members[i].client != NULL) {
             client_destroy(w.members[i].client);

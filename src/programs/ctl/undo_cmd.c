@@ -136,8 +136,15 @@ static int compare(struct undo *u)
 {
     ctl_range_pager_init(&u->current, &u->run, u->range, PAGE_KEYS);
     int rc = ctl_range_pager_next(&u->current, &u->next);
-    rc = rc != 0 ? rc : mvcc_offline_scan(u->old.reader, u->range, u->old.revision, on_old_key, u);
-    rc = rc != 0 ? rc : compare_new_keys(u, SLICE_NULL, true);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = mvcc_offline_scan(u->old.reader, u->range, u->old.revision, on_old_key, u);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = compare_new_keys(u, SLICE_NULL, true);
+out:
     undo_kube_finish(&u->kube, &u->plan, slice_has_prefix(u->kube.root, u->range));
     undo_plan_sort(&u->plan);
     return rc;
@@ -209,7 +216,10 @@ static int key_read(struct undo *u, struct slice key, struct key_state *out)
     wire_range_req_encode(&body, &(struct wire_range_req){.key = key});
     int rc = ctl_rpc(u->c, u->run.client, "/etcdserverpb.KV/Range", CTL_RETRYABLE, buf_slice(&body),
                      &reply);
-    int err = rc != 0 ? 0 : wire_range_resp_decode(buf_slice(&reply), &u->c->cli->arena, &r);
+    int err = 0;
+    if (rc == 0) {
+        err = wire_range_resp_decode(buf_slice(&reply), &u->c->cli->arena, &r);
+    }
     const struct wire_kv kv = err == 0 && r.kv_count > 0 ? r.kvs[0] : (struct wire_kv){0};
     *out = (struct key_state){r.header.revision, kv.create_revision, kv.mod_revision,
                               kube_state_of(kv.value) == KUBE_TERMINATING};
@@ -317,7 +327,10 @@ static int txn_send(struct undo *u, const struct undo_step *steps, size_t count,
                             err_text(err))
                  : ctl_rpc(u->c, u->run.client, "/etcdserverpb.KV/Txn", 0, buf_slice(&body), raw);
     buf_deinit(&body);
-    err = rc != 0 ? 0 : wire_txn_resp_decode(buf_slice(raw), arena, resp);
+    err = 0;
+    if (rc == 0) {
+        err = wire_txn_resp_decode(buf_slice(raw), arena, resp);
+    }
     return err != 0 ? ctl_bad_reply(u->c, err) : rc;
 }
 
@@ -377,7 +390,10 @@ static int apply(struct undo *u)
         buf_append_cstr(&u->c->advice,
                         "  Run the same command again to write the remaining keys.\n");
     }
-    rc = rc != 0 ? rc : restored_check(u, &missing);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = restored_check(u, &missing);
     if (rc == 0 && missing > 0) {
         rc = cli_fail(&u->c->fail, CLI_RC_ERROR,
                       "%zu of the objects above were skipped or deleted again; the others are "
@@ -400,11 +416,13 @@ static int apply(struct undo *u)
 static int cluster_check(struct undo *u, int64_t *out_revision)
 {
     struct key_state state;
-    int rc = key_read(u,
-                      u->ns.len > 0      ? u->key
-                      : u->range.len > 0 ? u->range
-                                         : slice_make("", 1),
-                      &state);
+    struct slice key = slice_make("", 1);
+    if (u->ns.len > 0) {
+        key = u->key;
+    } else if (u->range.len > 0) {
+        key = u->range;
+    }
+    int rc = key_read(u, key, &state);
     *out_revision = state.cluster_rev;
     if (rc == 0 && u->ns.len > 0 && state.is_terminating) {
         const char *ns = ctl_cstr(u->c, u->ns);
@@ -460,7 +478,9 @@ static int compare_and_apply(struct undo *u)
         bool needs_stop = controllers_explain(u);
         if (cli_bool(c->cli, "apply")) {
             rc = needs_stop ? controllers_check(u) : 0;
-            rc = rc != 0 ? rc : apply(u);
+            if (rc == 0) {
+                rc = apply(u);
+            }
         } else if (needs_stop) {
             buf_append_cstr(&c->out, "dry run: nothing was changed. " STOP_CONTROLLERS "\n");
         } else if (undo_plan_writes(&u->plan) > 0) {
@@ -489,7 +509,10 @@ static int undo_run(struct undo *u)
                         "too many arguments: the only argument is the repository URL");
     }
     int rc = ctl_backup_prepare(c, 0);
-    rc = rc != 0 ? rc : ctl_connect(c, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
     }
@@ -502,11 +525,17 @@ static int undo_run(struct undo *u)
     }
     if (rc == 0) {
         int err = backup_cmd_open(&b, 0);
-        err = err != 0 || !needs_newest ? err : backup_end_check(&b, revision);
+        if (err == 0 && needs_newest) {
+            err = backup_end_check(&b, revision);
+        }
         const char *dir = cli_cstr(c->cli, cli_text(c->cli, "dir"));
-        err = err != 0 ? err : ctl_recovery_point_open(&u->old, &b, dir, u->deleted);
+        if (err == 0) {
+            err = ctl_recovery_point_open(&u->old, &b, dir, u->deleted);
+        }
         rc = backup_cmd_close(&b, err);
-        rc = rc != 0 ? rc : compare_and_apply(u);
+        if (rc == 0) {
+            rc = compare_and_apply(u);
+        }
         ctl_recovery_point_deinit(&u->old);
     }
     ctl_runtime_deinit(&u->run);
@@ -563,7 +592,13 @@ int ctl_run_backup_undelete(struct cli_ctx *ctx)
         u.prefix = u.prefix.len == 0 && u.match.len == 0 ? u.key : u.prefix;
         u.key = SLICE_NULL;
     }
-    u.range = u.match.len > 0 ? undo_match_prefix(u.match) : u.prefix.len > 0 ? u.prefix : u.key;
+    if (u.match.len > 0) {
+        u.range = undo_match_prefix(u.match);
+    } else if (u.prefix.len > 0) {
+        u.range = u.prefix;
+    } else {
+        u.range = u.key;
+    }
     u.range = u.key.len > 0 ? common_prefix(u.range, u.key) : u.range;
     return undo_run(&u);
 }

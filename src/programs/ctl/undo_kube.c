@@ -129,10 +129,15 @@ static unsigned stage_of(const struct undo_kube *k, struct undo_object *o, unsig
     o->has_stage = true;
     bool follows_service = is_resource(o, "endpointslices") ||
                            is_resource(o, "services/endpoints") || is_resource(o, "ipaddresses");
-    o->stage = o->is_new && is_resource(o, "namespaces") ? STAGE_NAMESPACES
-               : follows_service                         ? STAGE_ENDPOINTS
-               : o->is_owner                             ? STAGE_OWNERS
-                                                         : 0;
+    if (o->is_new && is_resource(o, "namespaces")) {
+        o->stage = STAGE_NAMESPACES;
+    } else if (follows_service) {
+        o->stage = STAGE_ENDPOINTS;
+    } else if (o->is_owner) {
+        o->stage = STAGE_OWNERS;
+    } else {
+        o->stage = 0;
+    }
     for (const struct name *n = o->owners; n != NULL; n = n->next) {
         struct undo_object *owner = find(&k->by_uid, n->text);
         unsigned after = owner != NULL && owner->is_written ? stage_of(k, owner, depth + 1) + 1 : 0;
@@ -186,12 +191,16 @@ static void volume_check(const struct undo_kube *k, const struct undo_object *o,
 {
     const struct undo_object *v =
         map_get(&k->by_key, id_of(SLICE_LIT("persistentvolumes"), slice_cstr(o->volume)));
-    const char *fate =
-        v == NULL || v->is_new ? "was deleted, and probably its data too"
-        : v->is_reclaimed      ? "is being reclaimed, with its data"
-        : v->claim[0] != '\0' && strcmp(v->claim, o->uid) != 0 ? "belongs to another claim now"
-        : v->claim[0] == '\0' && !v->is_unreadable ? "was made available again, and may be empty"
-                                                   : NULL;
+    const char *fate = NULL;
+    if (v == NULL || v->is_new) {
+        fate = "was deleted, and probably its data too";
+    } else if (v->is_reclaimed) {
+        fate = "is being reclaimed, with its data";
+    } else if (v->claim[0] != '\0' && strcmp(v->claim, o->uid) != 0) {
+        fate = "belongs to another claim now";
+    } else if (v->claim[0] == '\0' && !v->is_unreadable) {
+        fate = "was made available again, and may be empty";
+    }
     if (fate != NULL) {
         loss_add(losses, o, ": its volume %s %s\n", o->volume, fate);
     }

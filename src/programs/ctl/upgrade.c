@@ -51,7 +51,10 @@ int ctl_versions_decode(struct ctl *c, struct slice msg, struct ctl_versions *ou
     *out = (struct ctl_versions){minor_of(slice_cstr(m.version)), minor_of(slice_cstr(m.highest)),
                                  minor_of(slice_cstr(m.cluster_version))};
     bool is_incomplete = semver_is_none(out->version) || semver_is_none(out->cluster);
-    return rc == 0 && is_incomplete ? ctl_bad_reply(c, ERR_MALFORMED) : rc;
+    if (rc == 0 && is_incomplete) {
+        return ctl_bad_reply(c, ERR_MALFORMED);
+    }
+    return rc;
 }
 
 static int read_versions(struct ctl *c, struct slice msg, struct upgrade_member *m)
@@ -222,7 +225,10 @@ static int finish(struct upgrade *u, struct semver target)
 {
     struct ctl *c = u->c;
     int rc = find_members(u);
-    rc = rc != 0 ? rc : query_all(u);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = query_all(u);
     if (rc == 0 && !u->has_cairn) {
         return cli_fail(&c->fail, CLI_RC_ERROR,
                         "no member runs Cairn. An etcd cluster raises its version automatically "
@@ -236,11 +242,19 @@ static int finish(struct upgrade *u, struct semver target)
         rc = wait_for_cluster(u, (struct semver){3, 1, 0});
     }
     /* A step cannot be undone, so all steps are checked before the first. */
-    rc = rc != 0 || semver_compare(u->cluster, target) >= 0 ? rc : check_members(u, target);
+    if (rc != 0) {
+        return rc;
+    }
+    if (semver_compare(u->cluster, target) < 0) {
+        rc = check_members(u, target);
+    }
     while (rc == 0 && semver_compare(u->cluster, target) < 0) {
         const struct semver next = {u->cluster.major, u->cluster.minor + 1, 0};
         rc = raise_members(u, next);
-        rc = rc != 0 ? rc : wait_for_cluster(u, next);
+        if (rc != 0) {
+            return rc;
+        }
+        rc = wait_for_cluster(u, next);
     }
     return rc;
 }
@@ -257,5 +271,8 @@ int ctl_run_upgrade_finish(struct cli_ctx *ctx)
         rc = cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--to must be 3.6 or 3.7, not \"%s\"",
                       ctl_cstr(c, to));
     }
-    return rc != 0 ? rc : finish(&u, target);
+    if (rc != 0) {
+        return rc;
+    }
+    return finish(&u, target);
 }

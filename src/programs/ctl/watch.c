@@ -192,9 +192,10 @@ static int watch_one(struct watch_cmd *w, const struct ctl_watch_req *req)
         ctl_runtime_wait(&w->run);
         show_all(w);
     }
-    return w->rc != 0
-               ? w->rc
-               : cli_fail(&w->run.c->fail, CLI_RC_INTERRUPTED, "watch is canceled by the server");
+    if (w->rc != 0) {
+        return w->rc;
+    }
+    return cli_fail(&w->run.c->fail, CLI_RC_INTERRUPTED, "watch is canceled by the server");
 }
 
 static struct slice getenv_slice(const char *name)
@@ -215,7 +216,10 @@ int ctl_run_watch_cmd(struct cli_ctx *ctx)
     if (rc == 0 && !is_interactive) {
         rc = ctl_watch_req(ctx, &w.env, &req, &c->fail);
     }
-    rc = rc != 0 ? rc : ctl_connect(c, &client);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = ctl_connect(c, &client);
     if (rc != 0) {
         return rc;
     }

@@ -93,7 +93,10 @@ int ctl_watch_req(struct cli_ctx *ctx, const struct ctl_watch_env *env, struct c
 {
     size_t count;
     int rc = split_exec(ctx, env, &count, out, fail);
-    return rc != 0 ? rc : build_request(ctx, env, count, out, fail);
+    if (rc != 0) {
+        return rc;
+    }
+    return build_request(ctx, env, count, out, fail);
 }
 
 /* ---- interactive lines ---- */
@@ -128,7 +131,10 @@ static enum ctl_watch_line watch_line(struct cli_ctx *ctx, struct slice line,
         rc = cli_fail(fail, CLI_RC_BAD_ARGS, "pflag: help requested");
     }
     buf_deinit(&reason);
-    rc = rc != 0 ? rc : split_exec(ctx, env, &args, out, fail);
+    if (rc != 0) {
+        return CTL_WATCH_LINE_FATAL;
+    }
+    rc = split_exec(ctx, env, &args, out, fail);
     if (rc == 0 && args == 0 && out->exec_count == 0 && env->key.len == 0) {
         rc = cli_fail(fail, CLI_RC_BAD_ARGS, BAD_NUMBER);
     }

@@ -368,10 +368,14 @@ struct kube_node *kube_decode(struct arena *a, struct slice value, int64_t revis
                                           : "Kubernetes has encrypted it";
         return NULL;
     }
-    struct kube_node *n = slice_has_prefix(value, magic)
-                              ? envelope_decode(&d, slice_skip(value, magic.len))
-                          : state == KUBE_OTHER ? string_new(&d, value)
-                                                : json_document(&d, value);
+    struct kube_node *n;
+    if (slice_has_prefix(value, magic)) {
+        n = envelope_decode(&d, slice_skip(value, magic.len));
+    } else if (state == KUBE_OTHER) {
+        n = string_new(&d, value);
+    } else {
+        n = json_document(&d, value);
+    }
     struct kube_node *metadata = kube_find(n, "metadata");
     if (revision != 0 && metadata != NULL && metadata->kind == JSON_OBJECT &&
         kube_find(metadata, "resourceVersion") == NULL) {

@@ -85,10 +85,13 @@ static void middle_print(struct context *c, const struct lines *a, const struct 
     for (size_t i = n; table != NULL && i-- > 0;) {
         for (size_t k = m; k-- > 0;) {
             uint16_t *cell = &table[i * width + k];
-            *cell = slice_equal(a->items[from + i], b->items[from + k])
-                        ? (uint16_t)(cell[width + 1] + 1)
-                    : cell[width] > cell[1] ? cell[width]
-                                            : cell[1];
+            if (slice_equal(a->items[from + i], b->items[from + k])) {
+                *cell = (uint16_t)(cell[width + 1] + 1);
+            } else if (cell[width] > cell[1]) {
+                *cell = cell[width];
+            } else {
+                *cell = cell[1];
+            }
         }
     }
     for (size_t i = 0, k = 0; i < n || k < m;) {

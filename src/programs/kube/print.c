@@ -124,9 +124,12 @@ static bool needs_quotes(struct slice s)
 
 static int scalar_add(yaml_document_t *doc, struct slice s, bool is_string)
 {
-    yaml_scalar_style_t style = slice_contains_cstr(s, "\n")   ? YAML_LITERAL_SCALAR_STYLE
-                                : is_string && needs_quotes(s) ? YAML_DOUBLE_QUOTED_SCALAR_STYLE
-                                                               : YAML_PLAIN_SCALAR_STYLE;
+    yaml_scalar_style_t style = YAML_PLAIN_SCALAR_STYLE;
+    if (slice_contains_cstr(s, "\n")) {
+        style = YAML_LITERAL_SCALAR_STYLE;
+    } else if (is_string && needs_quotes(s)) {
+        style = YAML_DOUBLE_QUOTED_SCALAR_STYLE;
+    }
     return yaml_document_add_scalar(doc, NULL, s.len > 0 ? s.data : (const uint8_t *)"", (int)s.len,
                                     style);
 }

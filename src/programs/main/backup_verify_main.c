@@ -54,7 +54,9 @@ static bool has_disk_space(struct child *c)
     struct env_stat st = {0};
     uint64_t free_bytes = 0;
     int err = c->env->disk->ops->stat(c->env->disk, db, &st);
-    err = err != 0 ? err : os_disk_free(dir, &free_bytes);
+    if (err == 0) {
+        err = os_disk_free(dir, &free_bytes);
+    }
     bool is_enough = err == 0 && free_bytes / DISK_SPACE_FACTOR >= st.size;
     if (!is_enough) {
         log_warn(
@@ -109,7 +111,10 @@ static int verify_and_report(struct child *c, struct buf *error)
         os_loop_run_for(c->env, (uint64_t)RETRY_MS << tries);
         err = backup_verify(&c->fetch, c->timeline, c->file, &v, error);
     }
-    err = err != 0 ? err : backup_fetch_timeline_id(&c->fetch, c->timeline, &id, error);
+    if (err != 0) {
+        return err;
+    }
+    err = backup_fetch_timeline_id(&c->fetch, c->timeline, &id, error);
     if (err != 0) {
         return err;
     }
@@ -134,7 +139,10 @@ static int run(struct child *c, struct buf *error)
     struct backup_trust *trust = &c->fetch.trust;
     int err = backup_trust_load(trust, c->env->disk, os_getenv("ETCD_BACKUP_AUTH_KEY_FILE"), error);
     trust->allows_unauthenticated = trust->key_count == 0; /* the member reports a missing key */
-    err = err != 0 ? err : objstore_open(&o, &c->fetch.store, error);
+    if (err != 0) {
+        return err;
+    }
+    err = objstore_open(&o, &c->fetch.store, error);
     if (err != 0) {
         return err;
     }
@@ -177,10 +185,15 @@ int backup_verify_main(int argc, char **argv)
         os_env_create(&oo, &c.env) == 0) {
         /* left over from a killed run */
         (void)c.env->disk->ops->unlink(c.env->disk, c.file);
-        rc = !limit_memory()                           ? SERVER_VERIFY_NO_MEMORY
-             : needs_disk_space && !has_disk_space(&c) ? SERVER_VERIFY_NO_SPACE
-             : run(&c, &reason) != 0                   ? SERVER_VERIFY_ERROR
-                                                       : SERVER_VERIFY_DONE;
+        if (!limit_memory()) {
+            rc = SERVER_VERIFY_NO_MEMORY;
+        } else if (needs_disk_space && !has_disk_space(&c)) {
+            rc = SERVER_VERIFY_NO_SPACE;
+        } else if (run(&c, &reason) != 0) {
+            rc = SERVER_VERIFY_ERROR;
+        } else {
+            rc = SERVER_VERIFY_DONE;
+        }
         os_env_destroy(c.env);
     }
     if (reason.len > 0) {

@@ -86,7 +86,9 @@ static bool select_rules(bool is_etcd, struct tool_rules *out)
     struct buf error = BUF_INIT;
     buf_append_cstr(&error, "Error: ");
     int err = tool_rules_select(is_etcd, os_getenv, out, &error);
-    err = err != 0 ? err : check_api_variable(out, &error);
+    if (err == 0) {
+        err = check_api_variable(out, &error);
+    }
     if (err != 0) {
         buf_append_byte(&error, '\n');
         (void)!os_write(OS_STDERR, buf_slice(&error));

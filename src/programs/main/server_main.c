@@ -275,7 +275,9 @@ static int load_settings(struct program *p, bool *out_is_missing_urls)
     }
     if (rc == RC_CONTINUE) {
         int err = config_expand_join(&p->flags, &p->error);
-        err = err != 0 ? err : config_check(&p->flags, p->is_etcd, &p->error);
+        if (err == 0) {
+            err = config_check(&p->flags, p->is_etcd, &p->error);
+        }
         *out_is_missing_urls = err == ERR_NOT_FOUND;
         rc = err == 0 ? RC_CONTINUE : RC_ERROR;
     }

@@ -143,8 +143,15 @@ int proxy_gateway_run(struct cli_ctx *cli)
         buf_printf(&cli->out, "failed to validate listen address: %s\n", listen);
         rc = PROXY_RC_ERROR;
     }
-    rc = rc != 0 ? rc : check_loop(cli, listen, &found.targets);
-    rc = rc != 0 ? rc : serve(p, listen, &found.targets);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = check_loop(cli, listen, &found.targets);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = serve(p, listen, &found.targets);
+out:
     proxy_discovered_deinit(&found);
     return rc;
 }

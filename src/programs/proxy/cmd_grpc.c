@@ -64,7 +64,10 @@ static int check_resolver(struct proxy_program *p)
 static uint64_t duration_ms(const struct proxy_program *p, const char *flag)
 {
     int64_t ns = cli_number(p->cli, flag);
-    return ns <= 0 ? 0 : ns < 1000000 ? 1 : (uint64_t)ns / 1000000;
+    if (ns <= 0) {
+        return 0;
+    }
+    return ns < 1000000 ? 1 : (uint64_t)ns / 1000000;
 }
 
 static size_t size_of(const struct proxy_program *p, const char *flag)
@@ -225,13 +228,32 @@ int proxy_grpc_run(struct cli_ctx *cli)
         os_log_sink_install(p->sink, LOG_DEBUG);
     }
     int rc = check_resolver(p);
-    rc = rc != 0 ? rc : proxy_tls_check(p);
-    rc = rc != 0 ? rc : check_unsupported(p);
-    rc = rc != 0 ? rc : proxy_tls_open_clients(&g.tls, p);
-    rc = rc != 0 ? rc : select_endpoints(p, &endpoints, &count);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = proxy_tls_check(p);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = check_unsupported(p);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = proxy_tls_open_clients(&g.tls, p);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = select_endpoints(p, &endpoints, &count);
+    if (rc != 0) {
+        goto out;
+    }
     bool is_secure = count > 0 && slice_has_prefix(endpoints[0], SLICE_LIT("https://"));
-    rc = rc != 0 ? rc : proxy_tls_open_cluster(&g.tls, p, is_secure);
-    rc = rc != 0 ? rc : start(&g, endpoints, count);
+    rc = proxy_tls_open_cluster(&g.tls, p, is_secure);
+    if (rc != 0) {
+        goto out;
+    }
+    rc = start(&g, endpoints, count);
+out:
     proxy_tls_close(&g.tls);
     return rc;
 }

@@ -56,7 +56,10 @@ int proxy_tls_check(struct proxy_program *p)
         return fail_with_error(p, &error);
     }
     int rc = check_version(p, "tls-min-version");
-    rc = rc != 0 ? rc : check_version(p, "tls-max-version");
+    if (rc != 0) {
+        return rc;
+    }
+    rc = check_version(p, "tls-max-version");
     if (rc != 0) {
         return rc;
     }
@@ -145,9 +148,9 @@ int proxy_tls_open_clients(struct proxy_tls *t, struct proxy_program *p)
     t->files.env = p->env;
     t->files.names = context_names;
     int err = tls_version_parse(proxy_flag_text(p, "tls-min-version"), &conf.min_version, NULL);
-    err = err != 0
-              ? err
-              : tls_version_parse(proxy_flag_text(p, "tls-max-version"), &conf.max_version, NULL);
+    if (err == 0) {
+        err = tls_version_parse(proxy_flag_text(p, "tls-max-version"), &conf.max_version, NULL);
+    }
     ensure(err == 0); /* validated by proxy_tls_check */
     if (conf.cert_file[0] == 0 && conf.key_file[0] == 0) {
         if (!cli_bool(p->cli, "auto-tls")) {

@@ -178,9 +178,13 @@ static void append_member(struct slice value, struct buf *out)
     json_init(&r, value);
     if (json_object_begin(&r)) {
         while (json_object_next(&r, &key)) {
-            (void)(json_key_is(&key, "Addr")       ? json_string(&r, &address)
-                   : json_key_is(&key, "Metadata") ? json_string(&r, &metadata)
-                                                   : json_skip(&r));
+            if (json_key_is(&key, "Addr")) {
+                (void)json_string(&r, &address);
+            } else if (json_key_is(&key, "Metadata")) {
+                (void)json_string(&r, &metadata);
+            } else {
+                (void)json_skip(&r);
+            }
         }
     }
     if (json_end(&r) == 0 && address.len > 0) {

@@ -110,7 +110,10 @@ static int rewrite(const struct rewriter *w, const struct namespace_rule *rules,
             wire_close_message(w->out, start, r->field);
         }
     }
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 int namespace_add_prefix(struct slice prefix, const struct namespace_rule *rules, struct slice msg,

@@ -271,7 +271,10 @@ static uint64_t time_left_ms(const struct relay *r)
 {
     uint64_t at = grpc_call_deadline_ms(r->call);
     uint64_t now = env_mono_ms(r->all->cluster->env);
-    return at == 0 ? 0 : at > now ? at - now : 1;
+    if (at == 0) {
+        return 0;
+    }
+    return at > now ? at - now : 1;
 }
 
 static int start_upstream(struct relay *r, struct slice body)
@@ -368,7 +371,10 @@ static void on_request(struct grpc_call *call, struct slice msg)
         }
         r = relay_create(call);
         err = check_unread(r);
-        err = err != 0 ? err : copy_metadata(r);
+        if (err != 0) {
+            goto out;
+        }
+        err = copy_metadata(r);
     }
     if (err == 0 && r->method->request != NULL && r->all->cluster->prefix.len > 0) {
         err = namespace_add_prefix(r->all->cluster->prefix, r->method->request, msg, &prefixed);
@@ -379,6 +385,7 @@ static void on_request(struct grpc_call *call, struct slice msg)
     } else if (err == 0) {
         err = start_upstream(r, msg);
     }
+out:
     if (err != 0) {
         reject(r, err);
     }

@@ -348,15 +348,19 @@ static int cluster_text(const struct discovery *d, struct buf *out, struct buf *
 static int join(struct discovery *d, struct buf *cluster, struct buf *error)
 {
     int err = check_cluster(d, error);
-    if (err == 0) {
-        register_self(d);
-        err = check_cluster(d, error);
+    if (err != 0) {
+        return err;
     }
+    register_self(d);
+    err = check_cluster(d, error);
     while (err == 0 && (int64_t)d->member_count < d->size && !wait_peers(d)) {
         pause_and_retry(d, "cluster status check");
         err = check_cluster(d, error);
     }
-    return err == 0 ? cluster_text(d, cluster, error) : err;
+    if (err != 0) {
+        return err;
+    }
+    return cluster_text(d, cluster, error);
 }
 
 static void loop_run(void *arg)
@@ -433,7 +437,10 @@ static int connect_client(struct discovery *d, const struct strv *endpoints, str
         }
     }
     mem_free(list);
-    return err == 0 ? login(d, error) : err;
+    if (err != 0) {
+        return err;
+    }
+    return login(d, error);
 }
 
 static int own_id(const struct config *c, uint64_t *out, struct buf *error)

@@ -315,7 +315,10 @@ static int open_member(void *run, struct buf *error)
     server_tls_watch_join(&r->renewal);
     sc->on_ready = r->on_serving;
     sc->tls = server_tls_is_used(&r->tls) ? &r->tls : NULL;
-    return err != 0 ? err : create(r, error);
+    if (err != 0) {
+        return err;
+    }
+    return create(r, error);
 }
 
 static bool is_stopping(void *run)

@@ -241,7 +241,9 @@ int server_create(const struct server_config *config, void (*on_end)(void *arg, 
     s->arg = arg;
     set_connection_limits(&s->config.member, os_fd_limit_get());
     int err = open_audit(s, error);
-    err = err != 0 ? err : open_member(s, error);
+    if (err == 0) {
+        err = open_member(s, error);
+    }
     if (err != 0) {
         audit_close(&s->audit);
         mem_free(s);

@@ -86,11 +86,20 @@ int server_standby_open(void *run, bool has_data, struct buf *error)
         .tls = &r->standby_tls,
         .has_data = has_data,
         .on_status = server_startup_status};
-    err = err == 0 && has_source && !is_promoted ? flags_check(r, &reason) : err;
-    err = err != 0 ? err : standby_open(&o, &sc->member, &sc->standby, &reason);
+    if (err != 0) {
+        goto out;
+    }
+    if (has_source && !is_promoted) {
+        err = flags_check(r, &reason);
+    }
+    if (err != 0) {
+        goto out;
+    }
+    err = standby_open(&o, &sc->member, &sc->standby, &reason);
     if (err == 0 && !has_source && !is_promoted) {
         err = flags_check(r, &reason);
     }
+out:
     if (err != 0) {
         buf_printf(error, "cannot start the standby: %s", buf_cstr(&reason));
         os_loop_run_for(r->env, 0); /* the event loop frees the connections to the source */

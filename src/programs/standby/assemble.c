@@ -23,9 +23,12 @@ static int revision_end(struct assembler *a)
 {
     a->complete_rev = next_rev(a);
     a->is_open = false;
-    int err = a->complete_rev != a->overlap_rev ? a->on_revision(a->arg, a->complete_rev, &a->body)
-              : a->on_overlap != NULL           ? a->on_overlap(a->arg, a->digest)
-                                                : 0;
+    int err = 0;
+    if (a->complete_rev != a->overlap_rev) {
+        err = a->on_revision(a->arg, a->complete_rev, &a->body);
+    } else if (a->on_overlap != NULL) {
+        err = a->on_overlap(a->arg, a->digest);
+    }
     buf_clear(&a->body);
     if (err == 0 && a->last.has_kv && a->on_last_event != NULL) {
         a->on_last_event(a->arg, &a->last);
@@ -42,8 +45,11 @@ static int event_add(struct assembler *a, struct slice encoded)
     /* Only the overlap may be without events: revision 1, or a compacted one. */
     bool may_end = a->is_open || a->complete_rev == 0;
     int err = may_end && e.kv.mod_revision > next_rev(a) ? revision_end(a) : 0;
-    if (err != 0 || e.kv.mod_revision != next_rev(a)) {
-        return err != 0 ? err : ERR_RPC_REVISION_NOT_NEXT;
+    if (err != 0) {
+        return err;
+    }
+    if (e.kv.mod_revision != next_rev(a)) {
+        return ERR_RPC_REVISION_NOT_NEXT;
     }
     a->is_open = true;
     a->last = e;
@@ -75,8 +81,11 @@ int standby_assembler_add(struct assembler *a, struct slice response, bool is_fr
             err = event_add(a, s.bytes);
         }
     }
-    if (err != 0 || s.err != 0) {
-        return err != 0 ? err : ERR_MALFORMED;
+    if (err != 0) {
+        return err;
+    }
+    if (s.err != 0) {
+        return ERR_MALFORMED;
     }
     return a->last.has_kv && !is_fragment ? revision_end(a) : 0;
 }

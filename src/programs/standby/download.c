@@ -48,9 +48,19 @@ static int stream_write(struct standby *s, struct download_stream *t, struct buf
     struct slice data = buf_slice(&t->writing);
     unsigned flags = ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC | ENV_OPEN_BACKGROUND;
     int err = t->file != NULL ? 0 : disk->ops->open(disk, t->path, flags, FILE_MODE, &t->file);
-    err = err != 0 || data.len == 0 ? err
-                                    : t->file->ops->write_at(t->file, &data, 1, t->written_bytes);
-    err = err != 0 || !s->download.is_last ? err : t->file->ops->sync(t->file);
+    if (err != 0) {
+        goto out;
+    }
+    if (data.len != 0) {
+        err = t->file->ops->write_at(t->file, &data, 1, t->written_bytes);
+    }
+    if (err != 0) {
+        goto out;
+    }
+    if (s->download.is_last) {
+        err = t->file->ops->sync(t->file);
+    }
+out:
     t->written_bytes += data.len;
     if (err != 0) {
         buf_printf(error, "cannot write %s: ", t->path);
@@ -88,8 +98,17 @@ static int job_run(struct standby *s, struct buf *error)
     struct download *d = &s->download;
     uint8_t digest[SHA256_BYTES] = {0};
     int err = d->is_aborted ? ERR_CLOSED : space_check(s, error);
-    err = err != 0 ? err : stream_write(s, &d->snapshot, error);
-    err = err != 0 || d->backlog.path == NULL ? err : stream_write(s, &d->backlog, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = stream_write(s, &d->snapshot, error);
+    if (err != 0) {
+        goto out;
+    }
+    if (d->backlog.path != NULL) {
+        err = stream_write(s, &d->backlog, error);
+    }
+out:
     sha256_update(d->sha, d->snapshot.writing.data, d->snapshot.writing.len);
     if (d->is_last) {
         files_close(d, digest);

@@ -239,7 +239,9 @@ static void on_watch_response(void *arg, struct slice response)
         watch_canceled(s, &r);
         return;
     }
-    err = err != 0 ? err : standby_assembler_add(&f->assembler, response, r.fragment);
+    if (err == 0) {
+        err = standby_assembler_add(&f->assembler, response, r.fragment);
+    }
     if (err == ERR_TOO_LARGE) {
         reseed_require(s, "the source's revision %" PRId64 " is larger than %d MiB",
                        f->assembler.complete_rev + 1, STANDBY_REVISION_BYTES_MAX >> 20);
@@ -337,7 +339,9 @@ static int backlog_read(struct standby *s, struct buf *error)
     f->backlog_offset += n;
     if (err != 0 || n == 0 || f->backlog.len > STANDBY_REVISION_BYTES_MAX + 2 * REPLAY_BYTES) {
         (void)env_remove_large(s->env->disk, path);
-        err = err != 0 ? err : ERR_END;
+        if (err == 0) {
+            err = ERR_END;
+        }
     }
     mem_free(path);
     return err;

@@ -104,12 +104,16 @@ static int source_inspect(struct seed *d)
     int err = d->options->user[0] == '\0' ? 0 : login(d);
     for (size_t i = 0; err == 0 && i < 2 * d->standby->endpoints.count; i++) {
         err = call(d, SOURCE_STATUS, NULL, "get the source's status");
-        err = err != 0 ? err : version_check(d, slice_cstr(d->call.as.status.version));
+        if (err == 0) {
+            err = version_check(d, slice_cstr(d->call.as.status.version));
+        }
         d->standby->state.cluster_id =
             standby_source_header(buf_slice(&d->call.response)).cluster_id;
     }
-    return err != 0 ? err
-                    : call(d, SOURCE_RANGE, &range.base, "make a linearizable read on the source");
+    if (err != 0) {
+        return err;
+    }
+    return call(d, SOURCE_RANGE, &range.base, "make a linearizable read on the source");
 }
 
 /* ---- the snapshot ---- */
@@ -163,7 +167,9 @@ static int directory_create(struct seed *d)
         to->state.snapshot_s = d->standby->state.snapshot_s;
         err = standby_switch_build(to, d->error);
     }
-    err = err != 0 ? err : restore_staging_install(&to->staging, d->error);
+    if (err == 0) {
+        err = restore_staging_install(&to->staging, d->error);
+    }
     if (err != 0) {
         struct buf ignored = BUF_INIT; /* the next start clears it too */
         standby_download_remove(d->standby);
@@ -203,7 +209,9 @@ int standby_seed(struct standby *s, const struct standby_options *o, struct buf 
     char *mark = env_path_join(s->data_dir, DATA_DIR_RESTORE_PREFIX "seed-failed");
     retry_await(&d, mark);
     int err = source_inspect(&d);
-    err = err != 0 ? err : directory_create(&d);
+    if (err == 0) {
+        err = directory_create(&d);
+    }
     if (err == 0) {
         log_info("seeded the standby", LOG_HEX("source-cluster-id", s->state.cluster_id),
                  LOG_U64("bytes", s->download.bytes));

@@ -219,7 +219,10 @@ int standby_source_error(const struct client_status *status)
         return 0;
     }
     int err = err_rpc_from_text((const char *)status->text.data, status->text.len);
-    return err != 0 ? err : ERR_NET;
+    if (err != 0) {
+        return err;
+    }
+    return ERR_NET;
 }
 
 static void denied(struct standby *s, int err)

@@ -272,12 +272,16 @@ int standby_open(const struct standby_options *o, struct node_config *member, st
         return 0;
     }
     int err = o->has_data ? state_load(s, error) : 0;
-    err = err == 0 && o->has_data ? pin_check(s, error) : err;
+    if (err == 0 && o->has_data) {
+        err = pin_check(s, error);
+    }
     if (err == 0 && has_source) {
         buf_clear(&s->state.source);
         strv_join(&s->state.source, o->endpoints, ",");
         err = standby_source_open(s, o, error);
-        err = err != 0 || o->has_data ? err : standby_seed(s, o, error);
+        if (err == 0 && !o->has_data) {
+            err = standby_seed(s, o, error);
+        }
     }
     if (err != 0) {
         standby_close(s);

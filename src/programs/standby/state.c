@@ -64,7 +64,9 @@ int standby_state_load(struct env_disk *disk, const char *data_dir, enum data_di
     char *path = data_dir_path(data_dir, entry);
     int err = env_read_file(disk, path, STATE_BYTES_MAX, &file);
     buf_printf(&text, "\n%s", buf_cstr(&file));
-    err = err != 0 ? err : state_parse(buf_cstr(&text), out);
+    if (err == 0) {
+        err = state_parse(buf_cstr(&text), out);
+    }
     buf_deinit(&file);
     buf_deinit(&text);
     mem_free(path);
@@ -95,8 +97,15 @@ int standby_state_save(struct env_disk *disk, const char *data_dir,
                    state->last_rev, state->start_rev, state->placeholder_leases);
     }
     int err = env_mkdir_all(disk, dir, DIR_MODE);
-    err = err != 0 ? err : env_sync_parent(disk, dir);
-    err = err != 0 ? err : env_write_file(disk, path, buf_slice(&text), FILE_MODE);
+    if (err != 0) {
+        goto out;
+    }
+    err = env_sync_parent(disk, dir);
+    if (err != 0) {
+        goto out;
+    }
+    err = env_write_file(disk, path, buf_slice(&text), FILE_MODE);
+out:
     buf_deinit(&text);
     mem_free(dir);
     mem_free(path);

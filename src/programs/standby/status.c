@@ -27,9 +27,10 @@ const char *standby_status_problem(const struct standby *s)
         return s->replace.cause;
     }
     if (standby_follow_is_off(s)) {
-        return standby_replace_is_promoting(s) ? "it is being promoted"
-               : s->is_stopping                ? "it is stopping"
-                                               : "it is being reseeded";
+        if (standby_replace_is_promoting(s)) {
+            return "it is being promoted";
+        }
+        return s->is_stopping ? "it is stopping" : "it is being reseeded";
     }
     if (p->current_ms != 0 && env_mono_ms(s->env) - p->current_ms <= STANDBY_CURRENT_MS) {
         return NULL;
@@ -65,9 +66,10 @@ const char *standby_status_backup_problem(void *standby)
 int64_t standby_status_trusted_rev(void *standby)
 {
     const struct standby_state *state = &((const struct standby *)standby)->state;
-    return state->difference[0] == '\0' ? INT64_MAX
-           : state->trusted_rev > 0     ? state->trusted_rev
-                                        : 1;
+    if (state->difference[0] == '\0') {
+        return INT64_MAX;
+    }
+    return state->trusted_rev > 0 ? state->trusted_rev : 1;
 }
 
 /* Returns -1 if it is unknown. */

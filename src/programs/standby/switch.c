@@ -113,9 +113,10 @@ static int copy_prepare(struct standby_switch *w, struct buf *error)
     int64_t last = 0;
     w->state.placeholder_leases = 0;
     int err = schema_last_revision(w->tx, &last);
-    err = err != 0 ? err
-                   : schema_bucket_walk(w->tx, SCHEMA_LEASE, placeholder_count,
-                                        &w->state.placeholder_leases);
+    if (err == 0) {
+        err = schema_bucket_walk(w->tx, SCHEMA_LEASE, placeholder_count,
+                                 &w->state.placeholder_leases);
+    }
     if (err != 0) {
         buf_printf(error, "cannot read the standby's database: %s", err_text(err));
     } else if (w->state.start_rev == 0 && last > w->old_rev) {
@@ -133,16 +134,20 @@ static int database_copy(struct standby_switch *w, struct buf *error)
     struct env_disk *disk = w->staging.disk;
     struct env_file *to;
     int err = copy_prepare(w, error);
-    if (err == 0) {
-        err = disk->ops->open(disk, w->conf.file, ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL,
-                              FILE_MODE, &to);
-        err = disk_failed(disk, err, "create", w->conf.file, error);
+    if (err != 0) {
+        return err;
     }
-    if (err == 0) {
-        err = pages_copy(w, to, error);
-        err = err != 0 ? err : disk_failed(disk, to->ops->sync(to), "sync", w->conf.file, error);
-        to->ops->close(to);
+    err = disk->ops->open(disk, w->conf.file, ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL,
+                          FILE_MODE, &to);
+    err = disk_failed(disk, err, "create", w->conf.file, error);
+    if (err != 0) {
+        return err;
     }
+    err = pages_copy(w, to, error);
+    if (err == 0) {
+        err = disk_failed(disk, to->ops->sync(to), "sync", w->conf.file, error);
+    }
+    to->ops->close(to);
     return err;
 }
 
@@ -156,7 +161,9 @@ static int snapshot_check(const struct standby_switch *w, struct buf *error)
     int err = bolt_open_readonly(disk, w->conf.file, NULL, &tx);
     if (err == 0) {
         err = bolt_check(tx, NULL, NULL);
-        err = err != 0 ? err : schema_last_revision(tx, &last);
+        if (err == 0) {
+            err = schema_last_revision(tx, &last);
+        }
         bolt_close_readonly(tx);
     }
     if (err != 0) {
@@ -206,11 +213,31 @@ static int files_write(const struct standby_switch *w, struct buf *error)
     char *staged = restore_staging_data_dir(&w->staging);
     char *backlog = data_dir_path(staged, DATA_DIR_BACKLOG);
     int err = standby_state_save(disk, staged, &w->state);
-    err = err != 0 || w->backlog == NULL ? err : disk->ops->rename(disk, w->backlog, backlog);
-    err = err != 0 ? err : env_sync_parent(disk, backlog);
-    err = err != 0 ? err : file_carry(w, staged, DATA_DIR_QUOTA);
-    err = err != 0 ? err : file_carry(w, staged, DATA_DIR_BACKUP_TIMELINES);
-    err = err != 0 || origin.parent.number == 0 ? err : backup_origin_save(disk, staged, &origin);
+    if (err != 0) {
+        goto out;
+    }
+    if (w->backlog != NULL) {
+        err = disk->ops->rename(disk, w->backlog, backlog);
+    }
+    if (err != 0) {
+        goto out;
+    }
+    err = env_sync_parent(disk, backlog);
+    if (err != 0) {
+        goto out;
+    }
+    err = file_carry(w, staged, DATA_DIR_QUOTA);
+    if (err != 0) {
+        goto out;
+    }
+    err = file_carry(w, staged, DATA_DIR_BACKUP_TIMELINES);
+    if (err != 0) {
+        goto out;
+    }
+    if (origin.parent.number != 0) {
+        err = backup_origin_save(disk, staged, &origin);
+    }
+out:
     err = disk_failed(disk, err, "write to", staged, error);
     mem_free(backlog);
     mem_free(staged);
@@ -229,8 +256,15 @@ int standby_switch_build(struct standby_switch *w, struct buf *error)
         err = snapshot_check(w, error);
     }
     w->conf.moves_file = w->conf.is_skip_hash_check = true;
-    err = err != 0 ? err : restore_staging_build(&w->staging, &w->conf, error);
-    err = err != 0 ? err : files_write(w, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = restore_staging_build(&w->staging, &w->conf, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = files_write(w, error);
+out:
     w->conf.file = "";
     mem_free(copy);
     return err;
@@ -267,8 +301,15 @@ static int member_rename(const struct restore_staging *b, const char *revision, 
     char *member = data_dir_path(b->data_dir, DATA_DIR_MEMBER);
     char *marker = env_path_join(member, RETIRED_FILE), *old = old_path(b, revision);
     int err = env_write_file(disk, marker, SLICE_NULL, FILE_MODE);
-    err = err != 0 ? err : disk->ops->rename(disk, member, old);
-    err = err != 0 ? err : disk->ops->sync_dir(disk, b->data_dir);
+    if (err != 0) {
+        goto out;
+    }
+    err = disk->ops->rename(disk, member, old);
+    if (err != 0) {
+        goto out;
+    }
+    err = disk->ops->sync_dir(disk, b->data_dir);
+out:
     if (disk_failed(disk, err, "move the standby's previous data to", old, error) == 0) {
         log_info("kept the standby's previous data", LOG_STR("path", old));
     }
@@ -289,7 +330,9 @@ static int member_retire(const struct restore_staging *b, const char *revision, 
         if (err != 0) {
             buf_printf(error, "another process uses %s. Stop it first", path);
         }
-        err = err != 0 ? err : member_rename(b, revision, error);
+        if (err == 0) {
+            err = member_rename(b, revision, error);
+        }
         db->ops->close(db);
     }
     mem_free(path);
@@ -310,7 +353,9 @@ int standby_switch_finish(const struct restore_staging *b, bool *out_has_switche
         err = is_standby
                   ? member_retire(b, buf_cstr(&plan) + strlen(RESTORE_PLAN_STANDBY_SWITCH), error)
                   : 0;
-        err = err != 0 ? err : restore_staging_install(b, error);
+        if (err == 0) {
+            err = restore_staging_install(b, error);
+        }
         *out_has_switched = err == 0;
     } else {
         err = disk_failed(b->disk, err == ERR_NOT_FOUND ? 0 : err,

@@ -80,11 +80,15 @@ static int snapshot_read(struct standby *s, struct buf *error)
     int err = bolt_open_readonly(s->env->disk, s->download.snapshot.path, NULL, &tx);
     if (err == 0) {
         err = backup_auth_version_read(tx, &version);
-        err = err != 0 ? err : auth_export(tx, &u->exported);
+        if (err == 0) {
+            err = auth_export(tx, &u->exported);
+        }
         bolt_close_readonly(tx);
     }
     standby_download_remove(s);
-    err = err == 0 && u->exported.len > EXPORTED_BYTES_MAX ? ERR_TOO_LARGE : err;
+    if (err == 0 && u->exported.len > EXPORTED_BYTES_MAX) {
+        err = ERR_TOO_LARGE;
+    }
     if (err != 0) {
         buf_printf(error, "cannot read them from the source's snapshot: %s", err_text(err));
     } else if (version < u->version) {

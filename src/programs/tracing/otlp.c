@@ -183,7 +183,10 @@ int otlp_response_decode(struct slice in, struct otlp_response *out)
             err = partial_success_decode(s.bytes, &r);
         }
     }
-    err = err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    err = s.err;
     if (err == 0) {
         *out = r;
     }

@@ -21,7 +21,10 @@ static struct utl *utl_of(struct cli_ctx *ctx)
 static uint64_t timeout_ms(struct cli_ctx *ctx)
 {
     int64_t ns = cli_number(ctx, "timeout");
-    return ns <= 0 ? 0 : ns < 1000000 ? 1 : (uint64_t)ns / 1000000;
+    if (ns <= 0) {
+        return 0;
+    }
+    return ns < 1000000 ? 1 : (uint64_t)ns / 1000000;
 }
 
 static int printer_init(struct cli_ctx *ctx, struct printer *p)
@@ -132,7 +135,10 @@ int utl_run_migrate(struct cli_ctx *ctx)
         return CLI_RC_BAD_ARGS;
     }
     int err = utl_migrate(&conf, &u->fail.text);
-    return err == ERR_TIMED_OUT ? fail_locked(u, conf.data_dir) : err != 0 ? CLI_RC_ERROR : 0;
+    if (err == ERR_TIMED_OUT) {
+        return fail_locked(u, conf.data_dir);
+    }
+    return err != 0 ? CLI_RC_ERROR : 0;
 }
 
 int utl_run_hashkv(struct cli_ctx *ctx)

@@ -104,8 +104,14 @@ static int checksum_append(struct env_file *f)
     sha256_finish(sha, sum);
     mem_free(buffer);
     const struct slice tail = {sum, sizeof(sum)};
-    err = err != 0 ? err : f->ops->write_at(f, &tail, 1, at);
-    return err != 0 ? err : f->ops->sync(f);
+    if (err != 0) {
+        return err;
+    }
+    err = f->ops->write_at(f, &tail, 1, at);
+    if (err != 0) {
+        return err;
+    }
+    return f->ops->sync(f);
 }
 
 int utl_db_append_checksum(struct env *env, const char *path, struct buf *error)
@@ -182,7 +188,9 @@ static int status_of(struct bolt_tx *tx, struct utl_status *out, struct buf *err
         return err;
     }
     err = mvcc_file_status(tx, &st);
-    err = err != 0 ? err : storage_version(tx, out->version, sizeof(out->version));
+    if (err == 0) {
+        err = storage_version(tx, out->version, sizeof(out->version));
+    }
     if (err != 0) {
         buf_append_cstr(error, "error during bucket key iteration: ");
         struct buf cause = BUF_INIT;

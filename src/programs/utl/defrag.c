@@ -105,7 +105,9 @@ static int defrag_db(struct env *env, struct bolt_db *db, const char *path, stru
     bolt_db_stats(db, &before);
     log_sizes(path, &before);
     int err = copy_into(env, db, tmp, &after);
-    err = err != 0 ? err : rename_durably(env->disk, tmp, path);
+    if (err == 0) {
+        err = rename_durably(env->disk, tmp, path);
+    }
     if (err != 0) {
         struct buf cause = BUF_INIT;
         bolt_db_error(db, &cause);

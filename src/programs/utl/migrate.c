@@ -140,9 +140,9 @@ static void step_error_describe(int err, struct semver from, struct semver to,
     } else {
         /* Name the first unsupported version on the path. */
         bool is_up = semver_compare(from, to) < 0;
-        from.minor = !is_up                       ? from.minor
-                     : from.minor > COMPAT_LATEST ? from.minor + 1
-                                                  : COMPAT_LATEST + 1;
+        if (is_up) {
+            from.minor = from.minor > COMPAT_LATEST ? from.minor + 1 : COMPAT_LATEST + 1;
+        }
         semver_format((struct semver){from.major, from.minor, 0}, a);
         buf_printf(error, "cannot create migration plan: version \"%s\" is not supported", a);
     }

@@ -264,7 +264,9 @@ static int put_commands(struct recover *r, struct buf *out)
     struct initial_cluster ic = {0};
     struct buf members = BUF_INIT;
     int err = restore_members_read(r->u->env->disk, r->file, &members, r->error);
-    err = err != 0 ? err : initial_cluster_parse(buf_cstr(&members), &ic, r->error);
+    if (err == 0) {
+        err = initial_cluster_parse(buf_cstr(&members), &ic, r->error);
+    }
     buf_clear(&members);
     initial_cluster_format(&members, &ic); /* sorted by name */
     for (size_t i = 0; err == 0 && i < ic.count; i++) {
@@ -400,7 +402,9 @@ static int snapshot_create(struct recover *r, const char *dir)
     int err = utl_db_append_checksum(r->u->env, db, r->error);
     if (err == 0) {
         err = disk->ops->rename(disk, db, r->file);
-        err = err == 0 ? env_sync_parent_of_copy(disk, r->file) : err;
+        if (err == 0) {
+            err = env_sync_parent_of_copy(disk, r->file);
+        }
         if (err != 0) {
             buf_printf(r->error, "cannot write %s: ", r->file);
             os_append_errno(r->error);
@@ -496,8 +500,15 @@ static int work_dir_acquire(struct recover *r, const char *dir, struct env_file 
         buf_printf(r->error, "cannot create %s: ", dir);
         os_append_errno(r->error);
     }
-    err = err != 0 ? err : lock_acquire(r, dir, out);
-    err = err != 0 ? err : leftover_remove(r, dir, &leftovers);
+    if (err != 0) {
+        goto out;
+    }
+    err = lock_acquire(r, dir, out);
+    if (err != 0) {
+        goto out;
+    }
+    err = leftover_remove(r, dir, &leftovers);
+out:
     strv_deinit(&leftovers);
     return err;
 }
@@ -508,14 +519,20 @@ static int recover(struct recover *r)
     buf_printf(&dir, "%s.part", r->file);
     struct env_file *lock_file = NULL;
     int err = output_path_check(r);
-    err = err != 0 ? err : work_dir_acquire(r, buf_cstr(&dir), &lock_file);
+    if (err == 0) {
+        err = work_dir_acquire(r, buf_cstr(&dir), &lock_file);
+    }
     if (err == 0) {
         err = offline_member_copy(r->u->env, &r->paths, buf_cstr(&dir), r->member.log_bytes,
                                   os_file_clone, r->error);
         buf_append_cstr(r->error,
                         err == ERR_NO_SPACE ? ". Choose an output file on another disk" : "");
-        err = err != 0 ? err : wal_apply(r, buf_cstr(&dir));
-        err = err != 0 ? err : snapshot_create(r, buf_cstr(&dir));
+        if (err == 0) {
+            err = wal_apply(r, buf_cstr(&dir));
+        }
+        if (err == 0) {
+            err = snapshot_create(r, buf_cstr(&dir));
+        }
         if (env_remove_all(r->u->env->disk, buf_cstr(&dir)) != 0) {
             struct buf cause = BUF_INIT;
             os_append_errno(&cause);
@@ -570,7 +587,9 @@ int utl_run_recover(struct cli_ctx *ctx)
     int err = offline_member_open(&r.paths, &r.member, r.error);
     if (err == 0 && r.file != NULL) {
         err = recover(&r);
-        err = err != 0 ? err : show_result(&r);
+        if (err == 0) {
+            err = show_result(&r);
+        }
     } else if (err == 0 && r.is_json) {
         show_json(&r);
     } else if (err == 0) {

@@ -145,7 +145,9 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
     conf.map_size = (uint64_t)cli_number(ctx, "initial-memory-map-size");
     conf.is_mark_compacted = is_mark_compacted;
     conf.is_skip_hash_check = cli_bool(ctx, "skip-hash-check");
-    err = err != 0 ? err : restore_snapshot(&conf, error);
+    if (err == 0) {
+        err = restore_snapshot(&conf, error);
+    }
     if (err == ERR_NOT_EMPTY && !is_etcd_name) {
         buf_append_cstr(error, "\n  Restore into a new or empty directory: --data-dir=NEW");
     }

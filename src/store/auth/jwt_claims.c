@@ -82,10 +82,16 @@ struct numbers {
 
 static struct number *number_of(struct numbers *n, struct slice key)
 {
-    return slice_equal_cstr(key, "exp")        ? &n->exp
-           : slice_equal_cstr(key, "nbf")      ? &n->nbf
-           : slice_equal_cstr(key, "revision") ? &n->revision
-                                               : NULL;
+    if (slice_equal_cstr(key, "exp")) {
+        return &n->exp;
+    }
+    if (slice_equal_cstr(key, "nbf")) {
+        return &n->nbf;
+    }
+    if (slice_equal_cstr(key, "revision")) {
+        return &n->revision;
+    }
+    return NULL;
 }
 
 static int read_claims(struct slice json, struct numbers *out, struct buf *user, bool *out_has_user)

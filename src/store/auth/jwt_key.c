@@ -41,14 +41,18 @@ static void block_free(struct block *b)
 
 static const char *family_name(enum jwt_family family)
 {
-    return family == JWT_ECDSA ? "ECDSA" : family == JWT_EDDSA ? "Ed25519" : "RSA";
+    if (family == JWT_ECDSA) {
+        return "ECDSA";
+    }
+    return family == JWT_EDDSA ? "Ed25519" : "RSA";
 }
 
 static int family_id(enum jwt_family family)
 {
-    return family == JWT_ECDSA   ? EVP_PKEY_EC
-           : family == JWT_EDDSA ? EVP_PKEY_ED25519
-                                 : EVP_PKEY_RSA;
+    if (family == JWT_ECDSA) {
+        return EVP_PKEY_EC;
+    }
+    return family == JWT_EDDSA ? EVP_PKEY_ED25519 : EVP_PKEY_RSA;
 }
 
 /* Go supports only the four NIST curves. */

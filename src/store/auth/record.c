@@ -96,7 +96,9 @@ int auth_user_decode(struct slice in, struct auth_user *out)
     for (wire_scan_init(&s, in); err == 0 && wire_scan_next(&s);) {
         err = s.type == WIRE_LEN ? user_field(&u, s.field, s.bytes) : 0;
     }
-    err = err != 0 ? err : s.err;
+    if (err == 0) {
+        err = s.err;
+    }
     if (err != 0) {
         auth_user_deinit(&u);
         return err;
@@ -254,7 +256,9 @@ int auth_role_decode(struct slice in, struct auth_role *out)
             err = decode_and_push_perm(&r, s.bytes);
         }
     }
-    err = err != 0 ? err : s.err;
+    if (err == 0) {
+        err = s.err;
+    }
     if (err != 0) {
         auth_role_deinit(&r);
         return err;

@@ -229,9 +229,10 @@ static int commit_and_open_view(struct backend_batch *batch)
     }
     batch->tx = NULL;
     bolt_db_stats(batch->db, &batch->defrag.stats);
-    return err != 0 ? err
-                    : backend_view_open(batch->backend, batch->backend->file, batch->mark.index,
-                                        &batch->view);
+    if (err != 0) {
+        return err;
+    }
+    return backend_view_open(batch->backend, batch->backend->file, batch->mark.index, &batch->view);
 }
 
 /* Returns true if the batch relocates pages or consists mostly of compaction removals. */

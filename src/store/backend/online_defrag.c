@@ -280,7 +280,9 @@ static int defrag_failpoints(void)
 {
     int err = FAILPOINT_ERR(defragOpenFileError);
     FAILPOINT(defragBeforeCopy);
-    err = err != 0 ? err : FAILPOINT_ERR(defragdbFail);
+    if (err == 0) {
+        err = FAILPOINT_ERR(defragdbFail);
+    }
     FAILPOINT(defragBeforeRename);
     return err;
 }

@@ -212,9 +212,16 @@ int backend_view_scan(struct backend_view *v, int64_t from,
     int err = bolt_cursor_seek(&c, slice_make(key, backend_rev_encode(rev, key)), &item);
     while (err == 0) {
         err = backend_rev_decode(item.key, &rev);
-        err = err != 0 ? err : each(arg, rev, item.value);
-        err = err != 0 ? err : bolt_cursor_next(&c, &item);
+        if (err != 0) {
+            goto out;
+        }
+        err = each(arg, rev, item.value);
+        if (err != 0) {
+            goto out;
+        }
+        err = bolt_cursor_next(&c, &item);
     }
+out:
     bolt_cursor_release(&c);
     return err;
 }

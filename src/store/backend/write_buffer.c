@@ -175,7 +175,10 @@ static int rev_compare(struct backend_rev a, struct backend_rev b)
     if (a.main != b.main) {
         return a.main < b.main ? -1 : 1;
     }
-    return a.sub == b.sub ? 0 : (a.sub < b.sub ? -1 : 1);
+    if (a.sub == b.sub) {
+        return 0;
+    }
+    return a.sub < b.sub ? -1 : 1;
 }
 
 const struct write_buffer_record *write_buffer_lower_bound(const struct write_buffer *t,

@@ -26,7 +26,10 @@ int bucket_iter_bucket(struct bolt_tx *tx, struct bolt_bucket_iter *t, struct bo
         buf_clear(&t->key);
     }
     bolt_cursor_release(&c);
-    return err != 0 ? err : bolt_bucket_open(tx, NULL, 0, buf_slice(&t->bucket), out);
+    if (err != 0) {
+        return err;
+    }
+    return bolt_bucket_open(tx, NULL, 0, buf_slice(&t->bucket), out);
 }
 
 void bucket_iter_resume_at(struct bolt_bucket_iter *t, struct slice key)

@@ -461,5 +461,8 @@ int bolt_check(struct bolt_tx *tx, void (*on_problem)(void *arg, const char *tex
     buf_deinit(&c.text);
     buf_deinit(&c.deferred_texts);
     buf_deinit(&c.nested_roots);
-    return err != 0 ? err : (c.has_problem ? ERR_CORRUPT : 0);
+    if (err != 0) {
+        return err;
+    }
+    return c.has_problem ? ERR_CORRUPT : 0;
 }

@@ -198,7 +198,10 @@ static int write_meta(struct bolt_tx *tx)
     struct slice part = slice_make(page, db->page_size);
     int err = db->file->ops->write_at(db->file, &part, 1, id * db->page_size);
     mem_free(page);
-    return err == 0 ? sync_data(tx) : err;
+    if (err != 0) {
+        return err;
+    }
+    return sync_data(tx);
 }
 
 /* Caches the written extents for readers of the new state. Older readers cannot reach these
@@ -218,7 +221,9 @@ int tx_write_out(struct bolt_tx *tx)
     ensure(tx->is_writable);
     int err = grow(tx);
 #ifdef CAIRN_MUTANT_META_FIRST /* test/crash verifies that the wrong order is detected */
-    err = err == 0 ? write_meta(tx) : err;
+    if (err == 0) {
+        err = write_meta(tx);
+    }
 #endif
     if (err == 0) {
         err = write_pages(tx);

@@ -120,7 +120,10 @@ static int commit_maybe(struct compact *c, struct bolt_bucket **b)
     if (err == 0) {
         err = begin_dst(c);
     }
-    return err == 0 ? open_path(c, b) : err;
+    if (err != 0) {
+        return err;
+    }
+    return open_path(c, b);
 }
 
 static int copy_bucket(struct compact *c, struct bolt_bucket *src);
@@ -156,7 +159,10 @@ static int copy_bucket(struct compact *c, struct bolt_bucket *src)
     struct bolt_bucket *dst;
     bolt_cursor_init(&cur, c->src, src, BOLT_READ_SCAN);
     int err = open_path(c, &dst);
-    int move = err == 0 ? bolt_cursor_first(&cur, &item) : err;
+    int move = err;
+    if (move == 0) {
+        move = bolt_cursor_first(&cur, &item);
+    }
     while (move == 0) {
         if (item.is_bucket) {
             err = copy_child(c, src, dst, item.key);
@@ -174,7 +180,10 @@ static int copy_bucket(struct compact *c, struct bolt_bucket *src)
                 err = commit_maybe(c, &dst);
             }
         }
-        move = err == 0 ? bolt_cursor_next(&cur, &item) : err;
+        move = err;
+        if (move == 0) {
+            move = bolt_cursor_next(&cur, &item);
+        }
     }
     bolt_cursor_release(&cur);
     return move == ERR_END ? 0 : move;

@@ -122,7 +122,10 @@ int bolt_page_repair(struct bolt_db *db, const struct bolt_missing_page *missing
     int err = check_items(missing, items, count, len);
     struct bolt_frame *f = err == 0 ? frame_create(missing->page, missing->pages, len) : NULL;
     if (f == NULL) {
-        return err != 0 ? err : ERR_NOMEM;
+        if (err != 0) {
+            return err;
+        }
+        return ERR_NOMEM;
     }
     struct page_builder b;
     memset(f->data, 0, len);

@@ -245,7 +245,10 @@ static int validate_leaf_bounds(const uint8_t *p, size_t len, bool is_inline, st
             err = validate_bucket_value(slice_make(e + pos + ksize, (size_t)vsize), error);
         }
     }
-    return err != 0 ? err : validate_total(total, len, error);
+    if (err != 0) {
+        return err;
+    }
+    return validate_total(total, len, error);
 }
 
 static int validate_branch_bounds(const uint8_t *p, size_t len, struct buf *error)
@@ -321,7 +324,10 @@ int page_validate(const uint8_t *p, size_t len, uint64_t id, uint64_t hwm, struc
     if (err == 0) {
         err = page_validate_elements(p, len, error);
     }
-    return err != 0 ? err : page_validate_order(p, error);
+    if (err != 0) {
+        return err;
+    }
+    return page_validate_order(p, error);
 }
 
 /* ---- building ---- */

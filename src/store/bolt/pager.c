@@ -17,13 +17,19 @@ static int read_bytes(struct bolt_db *db, enum read_mode mode, void *dst, size_t
     if (mode == READ_NONBLOCKING) {
         int err =
             f->ops->read_cached != NULL ? f->ops->read_cached(f, dst, len, off, &n) : ERR_COLD;
-        return err == 0 && n < len ? ERR_COLD : err;
+        if (err == 0 && n < len) {
+            return ERR_COLD;
+        }
+        return err;
     }
     if (mode == READ_DIRECT && f->ops->drop_cache != NULL) {
         f->ops->drop_cache(f, off, len);
     }
     int err = f->ops->read_at(f, dst, len, off, &n);
-    return err == 0 && n < len ? ERR_TRUNCATED : err;
+    if (err == 0 && n < len) {
+        return ERR_TRUNCATED;
+    }
+    return err;
 }
 
 int pager_read_bytes(struct bolt_db *db, void *dst, size_t len, uint64_t off)
@@ -161,7 +167,10 @@ static int verify_extent(const struct bolt_frame *f, uint32_t checksum, struct b
         /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): error_append never returns 0. */
         err = page_validate_elements(f->data, f->len, error);
     }
-    return err == 0 ? page_validate_order(f->data, error) : err;
+    if (err != 0) {
+        return err;
+    }
+    return page_validate_order(f->data, error);
 }
 
 static int read_valid(struct bolt_tx *tx, enum read_mode mode, struct page_ref ref,

@@ -174,5 +174,8 @@ int bucket_rebalance(struct bolt_bucket *b)
     if (!b->root_node->is_leaf) {
         err = rebalance_node(b, b->root_node, 0);
     }
-    return err != 0 ? err : collapse_root(b);
+    if (err != 0) {
+        return err;
+    }
+    return collapse_root(b);
 }

@@ -198,7 +198,10 @@ static int relocate_root(struct step *s)
     s->bucket = &s->tx->root;
     buf_clear(&s->relocation->iter.key);
     int err = relocate_branch(s);
-    return err == 0 ? ERR_END : err;
+    if (err != 0) {
+        return err;
+    }
+    return ERR_END;
 }
 
 int bolt_relocation_step(struct bolt_tx *tx, struct bolt_relocation *relocation, uint64_t pages_max)

@@ -68,9 +68,14 @@ static int scrub_extent(struct scrub_step *step, struct page_ref ref, struct sli
     }
     thread_yield();
     bool rebuilds_freelist = step->scrub->rebuilds_freelist;
-    int err = rebuilds_freelist              ? pager_get(step->tx, ref, BOLT_READ_SCAN, &f)
-              : step->scrub->uses_page_cache ? pager_verify(step->tx, ref, &f)
-                                             : pager_read_direct(step->tx, ref, &f);
+    int err;
+    if (rebuilds_freelist) {
+        err = pager_get(step->tx, ref, BOLT_READ_SCAN, &f);
+    } else if (step->scrub->uses_page_cache) {
+        err = pager_verify(step->tx, ref, &f);
+    } else {
+        err = pager_read_direct(step->tx, ref, &f);
+    }
     if ((err == ERR_CORRUPT || err == ERR_IO) && !step->scrub->is_for_copy) {
         step->scrub->corrupt_count++;
         if (rebuilds_freelist) {
@@ -128,7 +133,9 @@ int bolt_scrub_step(struct bolt_tx *tx, struct bolt_scrub *s, uint64_t bytes_max
         step.is_record_bucket = false;
         step.bytes_max = UINT64_MAX;
         err = scrub_extent(&step, bucket_root(&tx->root), SLICE_NULL, 1);
-        err = err == 0 ? ERR_END : err;
+        if (err == 0) {
+            err = ERR_END;
+        }
     }
     if (err == ERR_END && s->rebuilds_freelist) {
         freelist_scan_finish(tx->db, s->corrupt_count > 0);

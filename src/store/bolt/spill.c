@@ -250,7 +250,10 @@ static int spill_node(struct bolt_bucket *b, struct bolt_node *n, unsigned depth
     ensure(depth < BOLT_DEPTH_MAX);
     int err = n->is_leaf ? 0 : spill_children(b, n, depth);
     ensure(err != 0 || n->count > 0 || depth == 0);
-    return err != 0 ? err : write_node(b, n, out);
+    if (err != 0) {
+        return err;
+    }
+    return write_node(b, n, out);
 }
 
 /* Adds branch levels above the extents until a single root remains. */

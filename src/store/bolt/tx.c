@@ -271,7 +271,10 @@ int bolt_tx_commit_twice(struct bolt_tx *tx)
     if (err == 0) {
         err = bolt_tx_begin(db, true, &tx);
     }
-    return err == 0 ? bolt_tx_commit(tx) : err;
+    if (err != 0) {
+        return err;
+    }
+    return bolt_tx_commit(tx);
 }
 
 struct bolt_index_ref bolt_tx_index(const struct bolt_tx *tx)

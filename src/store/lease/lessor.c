@@ -567,7 +567,10 @@ static int by_time(const void *x, const void *y)
     if (a->expiry_ms != b->expiry_ms) {
         return a->expiry_ms < b->expiry_ms ? -1 : 1;
     }
-    return a->id < b->id ? -1 : (a->id > b->id ? 1 : 0);
+    if (a->id < b->id) {
+        return -1;
+    }
+    return a->id > b->id ? 1 : 0;
 }
 
 void lease_times_sort(struct lease_time *times, size_t count)

@@ -146,7 +146,9 @@ int mvcc_apply_revision(struct mvcc_store *s, int64_t revision, struct slice eve
         write_begin(s);
     }
     int err = w->is_checked ? 0 : events_check(s, events);
-    err = err != 0 ? err : events_apply(s, events, now_ms);
+    if (err == 0) {
+        err = events_apply(s, events, now_ms);
+    }
     if (err != ERR_AGAIN) {
         map_deinit(&w->last_events);
         map_init(&w->last_events);

@@ -110,7 +110,10 @@ static int meta_read(struct bolt_tx *tx, int64_t *finished, int64_t *scheduled)
         return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
     }
     err = meta_rev(meta, SCHEMA_META_FINISHED_COMPACT, finished);
-    return err != 0 ? err : meta_rev(meta, SCHEMA_META_SCHEDULED_COMPACT, scheduled);
+    if (err != 0) {
+        return err;
+    }
+    return meta_rev(meta, SCHEMA_META_SCHEDULED_COMPACT, scheduled);
 }
 
 /* Adds the records at and above revision `from` to the loader's index. */
@@ -156,7 +159,10 @@ int mvcc_restore_tx(struct mvcc_store *s, struct bolt_tx *tx, struct mvcc_loader
     if (err == 0 && loader->loaded.rev > 0) {
         err = replay_after_index_file(loader, tx, finished);
     }
-    return err != 0 ? err : restore_from_loader(s, loader, finished, scheduled);
+    if (err != 0) {
+        return err;
+    }
+    return restore_from_loader(s, loader, finished, scheduled);
 }
 
 /* ---- HashKV of a file ---- */
@@ -180,7 +186,10 @@ int restore_file(struct mvcc_store *s, struct bolt_tx *tx)
     int64_t scheduled;
     struct mvcc_tx_source *src;
     int err = meta_read(tx, &finished, &scheduled);
-    err = err != 0 ? err : mvcc_tx_source_open(tx, &src);
+    if (err != 0) {
+        return err;
+    }
+    err = mvcc_tx_source_open(tx, &src);
     if (err != 0) {
         return err;
     }
@@ -201,10 +210,14 @@ int mvcc_hash_file(struct bolt_tx *tx, int64_t rev, int64_t compact_rev,
     int err = restore_file(s, tx);
     s->compact_rev = compact_rev > s->compact_rev ? compact_rev : s->compact_rev;
     s->current_rev = s->current_rev > s->compact_rev ? s->current_rev : s->compact_rev;
-    err = err != 0 ? err : mvcc_hash_begin(s, rev, out, &h);
+    if (err == 0) {
+        err = mvcc_hash_begin(s, rev, out, &h);
+    }
     if (err == 0) {
         err = mvcc_hash_collect(h, SIZE_MAX);
-        err = err != 0 ? err : hash_all_records(h, tx);
+        if (err == 0) {
+            err = hash_all_records(h, tx);
+        }
         if (err == 0) {
             *out = mvcc_hash_result(h);
             *out_current = s->current_rev;
@@ -264,7 +277,9 @@ static int hash_all_buckets(struct db_hasher *w)
     int err = bolt_cursor_first(&c, &item);
     while (err == 0) {
         err = item.is_bucket ? bucket_hash(w, item.key) : ERR_CORRUPT;
-        err = err != 0 ? err : bolt_cursor_next(&c, &item);
+        if (err == 0) {
+            err = bolt_cursor_next(&c, &item);
+        }
     }
     bolt_cursor_release(&c);
     return err == ERR_END ? 0 : err;
@@ -351,7 +366,9 @@ static int newest_rev(struct bolt_cursor *c, int64_t *out)
     struct bolt_item item;
     struct backend_rev rev = {.main = 0};
     int err = bolt_cursor_last(c, &item);
-    err = err == 0 ? backend_rev_decode(item.key, &rev) : err;
+    if (err == 0) {
+        err = backend_rev_decode(item.key, &rev);
+    }
     *out = rev.main;
     return err == ERR_END ? 0 : err;
 }
@@ -402,7 +419,10 @@ int mvcc_digest_read(struct bolt_tx *tx, struct backend_rev from, int64_t last_r
     struct bolt_cursor c;
     int64_t finished, scheduled;
     int err = meta_read(tx, &finished, &scheduled);
-    err = err != 0 ? err : bolt_bucket_open(tx, NULL, flags, bucket_name(SCHEMA_KEY), &records);
+    if (err != 0) {
+        return err;
+    }
+    err = bolt_bucket_open(tx, NULL, flags, bucket_name(SCHEMA_KEY), &records);
     if (err != 0) {
         return err;
     }
@@ -412,7 +432,9 @@ int mvcc_digest_read(struct bolt_tx *tx, struct backend_rev from, int64_t last_r
     }
     bolt_cursor_init(&c, tx, records, flags);
     err = newest_rev(&c, &d.rev);
-    err = err != 0 ? err : digest_chunk(&c, from, last_rev, compact_rev, &d);
+    if (err == 0) {
+        err = digest_chunk(&c, from, last_rev, compact_rev, &d);
+    }
     bolt_cursor_release(&c);
     d.rev =
         d.rev > compact_rev ? d.rev : compact_rev; /* the newest record may have been a tombstone */

@@ -189,7 +189,9 @@ int mvcc_hash_run(struct mvcc_hash *h, const struct mvcc_source *records, size_t
         struct slice key;
         struct slice value;
         int err = records->next(records->arg, &key, &value);
-        err = err != 0 ? err : record_add(h, key, value);
+        if (err == 0) {
+            err = record_add(h, key, value);
+        }
         if (err == ERR_END) {
             h->is_done = true;
             return 0;

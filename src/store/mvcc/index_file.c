@@ -169,7 +169,9 @@ static int open_new(struct mvcc_index_file *f)
     char *path = env_path_join(f->dir, TMP_NAME);
     unsigned flags = ENV_OPEN_READ | ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC;
     int err = env_mkdir_all(f->disk, f->dir, DIR_MODE);
-    err = err != 0 ? err : f->disk->ops->open(f->disk, path, flags, FILE_MODE, &f->file);
+    if (err == 0) {
+        err = f->disk->ops->open(f->disk, path, flags, FILE_MODE, &f->file);
+    }
     if (err == 0) {
         f->crc = header_encode(&f->index, head);
         err = append(f, slice_make(head, sizeof(head)));
@@ -195,10 +197,15 @@ static int write_chunk(struct mvcc_index_file *f)
     struct slice rest = slice_skip(buf_slice(&f->block), f->written);
     int err = f->written == 0 ? block_header_encode(f, f->block.data, f->block.len, 0) : 0;
     rest.len = rest.len < MVCC_INDEX_WRITE_BYTES ? rest.len : MVCC_INDEX_WRITE_BYTES;
-    err = err != 0 ? err : append(f, rest);
+    if (err == 0) {
+        err = append(f, rest);
+    }
     f->written += rest.len;
     io_priority_yield(&f->disk->io_priority);
-    return err != 0 ? err : f->file->ops->sync_data(f->file);
+    if (err != 0) {
+        return err;
+    }
+    return f->file->ops->sync_data(f->file);
 }
 
 static void close_file(struct mvcc_index_file *f)
@@ -215,8 +222,12 @@ static int finish(struct mvcc_index_file *f)
     uint8_t end[BLOCK_HEADER_BYTES + END_BYTES];
     store_le64(end + BLOCK_HEADER_BYTES, f->keys);
     int err = block_header_encode(f, end, sizeof(end), END_BIT);
-    err = err != 0 ? err : append(f, slice_make(end, sizeof(end)));
-    err = err != 0 ? err : f->file->ops->sync(f->file);
+    if (err == 0) {
+        err = append(f, slice_make(end, sizeof(end)));
+    }
+    if (err == 0) {
+        err = f->file->ops->sync(f->file);
+    }
     close_file(f);
     if (err != 0) {
         return err;
@@ -224,7 +235,9 @@ static int finish(struct mvcc_index_file *f)
     char *tmp = env_path_join(f->dir, TMP_NAME);
     char *path = mvcc_index_file_path(f->dir, &f->index);
     err = f->disk->ops->rename(f->disk, tmp, path);
-    err = err != 0 ? err : f->disk->ops->sync_dir(f->disk, f->dir);
+    if (err == 0) {
+        err = f->disk->ops->sync_dir(f->disk, f->dir);
+    }
     mem_free(path);
     mem_free(tmp);
     f->is_done = err == 0;
@@ -241,7 +254,10 @@ int mvcc_index_file_write(struct mvcc_index_file *f)
     }
     bool is_all_written =
         f->is_scan_done && (f->written == f->block.len || f->block.len == BLOCK_HEADER_BYTES);
-    return err == 0 && is_all_written ? finish(f) : err;
+    if (err == 0 && is_all_written) {
+        return finish(f);
+    }
+    return err;
 }
 
 bool mvcc_index_file_is_done(const struct mvcc_index_file *f)
@@ -299,9 +315,18 @@ static int read_next(struct reader *r, size_t len)
         return ERR_TRUNCATED;
     }
     int err = buf_try_reserve(&r->block, len);
-    err = err != 0 ? err : r->file->ops->read_at(r->file, r->block.data, len, r->at, &n);
-    if (err != 0 || n < len) {
-        return err != 0 ? err : ERR_TRUNCATED;
+    if (err != 0) {
+        if (err != 0) {
+            return err;
+        }
+        return ERR_TRUNCATED;
+    }
+    err = r->file->ops->read_at(r->file, r->block.data, len, r->at, &n);
+    if (err != 0) {
+        return err;
+    }
+    if (n < len) {
+        return ERR_TRUNCATED;
     }
     r->block.len = len;
     r->at += len;
@@ -312,7 +337,10 @@ static int read_header(struct reader *r, const struct bolt_index_ref *index)
 {
     uint8_t expected_header[HEADER_BYTES];
     int err = r->file->ops->size(r->file, &r->size);
-    err = err != 0 ? err : read_next(r, HEADER_BYTES);
+    if (err != 0) {
+        return err;
+    }
+    err = read_next(r, HEADER_BYTES);
     if (err != 0) {
         return err;
     }

@@ -16,9 +16,10 @@ int mvcc_offline_open(struct bolt_tx *tx, struct mvcc_offline_reader **out)
     struct mvcc_offline_reader *p = mem_alloc(sizeof(*p));
     p->store = mvcc_create(&opts);
     int err = restore_file(p->store, tx);
-    err = err != 0 ? err
-                   : bolt_bucket_open(tx, NULL, 0, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_KEY]),
-                                      &p->records);
+    if (err == 0) {
+        err =
+            bolt_bucket_open(tx, NULL, 0, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_KEY]), &p->records);
+    }
     if (err != 0) {
         mvcc_offline_close(p);
         return err;

@@ -21,7 +21,16 @@ const uint64_t packed_masks[9] = {
 
 static unsigned width_code(uint64_t v)
 {
-    return v == 0 ? 0 : (v <= UINT8_MAX ? 1 : (v <= UINT16_MAX ? 2 : 3));
+    if (v == 0) {
+        return 0;
+    }
+    if (v <= UINT8_MAX) {
+        return 1;
+    }
+    if (v <= UINT16_MAX) {
+        return 2;
+    }
+    return 3;
 }
 
 static unsigned byte_width(uint64_t v)

@@ -87,9 +87,13 @@ static size_t groups_sample(const struct keytree *t, enum mvcc_grouping by, stru
         } else if (name.len > 0 || by == MVCC_BY_PREFIX) {
             buf_append_slice(storage, name);
             name.data = storage->data + storage->len - name.len;
-            out[count++] = usage_of(name, by == MVCC_BY_PREFIX ? sum_below(t, name, SLICE_LIT(""))
-                                          : by == MVCC_BY_KEY  ? keyview_sum(&view)
-                                                               : (struct keysum){0});
+            struct keysum sum = (struct keysum){0};
+            if (by == MVCC_BY_PREFIX) {
+                sum = sum_below(t, name, SLICE_LIT(""));
+            } else if (by == MVCC_BY_KEY) {
+                sum = keyview_sum(&view);
+            }
+            out[count++] = usage_of(name, sum);
         }
     }
     buf_deinit(&key);

@@ -255,9 +255,10 @@ void mvcc_plan_end(struct mvcc_plan *plan)
 
 static enum key_fields fields_of(const struct mvcc_plan *p)
 {
-    return p->sort_target == WIRE_SORT_VALUE ? FIELDS_VALUE
-           : p->keeps_lease                  ? FIELDS_LEASE
-                                             : FIELDS_REVISIONS;
+    if (p->sort_target == WIRE_SORT_VALUE) {
+        return FIELDS_VALUE;
+    }
+    return p->keeps_lease ? FIELDS_LEASE : FIELDS_REVISIONS;
 }
 
 static int lazy_add(struct mvcc_plan *p, const struct keyview *v, struct mvcc_item item,
@@ -368,7 +369,12 @@ int plan_build(struct mvcc_plan *plan)
         return 0;
     }
     int err = plan->is_scanned ? 0 : scan(plan);
-    err = err == 0 && plan->rows != NULL ? plan_rows_sort(plan) : err;
+    if (err != 0) {
+        return err;
+    }
+    if (plan->rows != NULL) {
+        err = plan_rows_sort(plan);
+    }
     if (err != 0) {
         return err;
     }

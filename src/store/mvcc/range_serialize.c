@@ -215,7 +215,9 @@ static int items_send(struct mvcc_plan *p, struct mvcc_sink *sink)
     }
     for (size_t i = 0; i < count; i++) {
         value_prefetch(cached, count, i + PREFETCH_ITEMS);
-        err = err == 0 && has_item(p) ? item_send(p, sink, &cached[i]) : err;
+        if (err == 0 && has_item(p)) {
+            err = item_send(p, sink, &cached[i]);
+        }
         backend_record_release(&cached[i]);
     }
     return err;

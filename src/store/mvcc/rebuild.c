@@ -41,7 +41,10 @@ static int decode(const struct rebuild *r, struct slice key, struct slice value,
                   struct backend_rev *rev, struct wire_kv *kv)
 {
     int err = backend_rev_decode(key, rev);
-    err = err != 0 ? err : wire_kv_decode(value, kv);
+    if (err != 0) {
+        return err;
+    }
+    err = wire_kv_decode(value, kv);
     if (err != 0) {
         return err;
     }
@@ -73,7 +76,9 @@ void rebuild_add(struct rebuild *r, struct slice key, struct slice value)
 
 void rebuild_fail(struct rebuild *r)
 {
-    r->err = r->err != 0 ? r->err : ERR_CORRUPT;
+    if (r->err == 0) {
+        r->err = ERR_CORRUPT;
+    }
 }
 
 int rebuild_finish(struct rebuild *r)

@@ -42,8 +42,10 @@ static int rev_compare(const void *a, const void *b)
     if (x->main != y->main) {
         return x->main < y->main ? -1 : 1;
     }
-    return x->sub_tombstone == y->sub_tombstone ? 0
-                                                : (x->sub_tombstone < y->sub_tombstone ? -1 : 1);
+    if (x->sub_tombstone == y->sub_tombstone) {
+        return 0;
+    }
+    return x->sub_tombstone < y->sub_tombstone ? -1 : 1;
 }
 
 /* Files the run under its smallest remaining revision, or frees it if none remains. */

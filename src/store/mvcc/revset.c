@@ -44,7 +44,10 @@ static int rev_compare(const void *a, const void *b)
     if (x->main != y->main) {
         return x->main < y->main ? -1 : 1;
     }
-    return x->sub == y->sub ? 0 : (x->sub < y->sub ? -1 : 1);
+    if (x->sub == y->sub) {
+        return 0;
+    }
+    return x->sub < y->sub ? -1 : 1;
 }
 
 static uint64_t run_read_varint(struct run *run)

@@ -150,7 +150,10 @@ static int branch_check(struct mvcc_txn *t, size_t at, bool checks_ranges)
 static int path_check(struct mvcc_txn *t)
 {
     int err = t->store->opts.compat->rules->txn_puts_first ? branch_check(t, 0, false) : 0;
-    return err != 0 ? err : branch_check(t, 0, true);
+    if (err != 0) {
+        return err;
+    }
+    return branch_check(t, 0, true);
 }
 
 /* ---- response ---- */
@@ -375,7 +378,9 @@ static int delete_run(struct mvcc_txn *t, const struct wire_delete_req *req)
         delete_begin(t, req, &range);
     }
     int err = plan_emit(t);
-    err = err != 0 ? err : write_delete(t->store, req->key, &t->deletes_left);
+    if (err == 0) {
+        err = write_delete(t->store, req->key, &t->deletes_left);
+    }
     t->store->counts.deletes += err == 0;
     t->store->counts.ranges += err == 0 && req->prev_kv;
     return err;
@@ -512,7 +517,10 @@ static int txn_run(struct mvcc_txn *t)
 {
     if (t->undecided != NULL) {
         int err = path_find(t);
-        err = err != 0 ? err : path_check(t);
+        if (err != 0) {
+            return err;
+        }
+        err = path_check(t);
         if (err != 0) {
             return err;
         }

@@ -49,7 +49,10 @@ static int txn_validate_nested(const struct wire_txn_req *req, const struct comp
         }
     }
     int err = ops_validate(req->success, req->success_count, rules, ops_max - ops);
-    return err != 0 ? err : ops_validate(req->failure, req->failure_count, rules, ops_max - ops);
+    if (err != 0) {
+        return err;
+    }
+    return ops_validate(req->failure, req->failure_count, rules, ops_max - ops);
 }
 
 static int op_validate(const struct wire_op *op, const struct compat_rules *rules, size_t ops_max)
@@ -150,7 +153,10 @@ static int put_order(const void *x, const void *y)
     const struct put *a = x;
     const struct put *b = y;
     int c = slice_compare(a->key, b->key);
-    return c != 0 ? c : (a->seq < b->seq ? -1 : 1);
+    if (c != 0) {
+        return c;
+    }
+    return a->seq < b->seq ? -1 : 1;
 }
 
 /* Returns true if `a` and `b` descend from opposite branches of one nested Txn. */
@@ -313,8 +319,14 @@ int mvcc_txn_validate(const struct wire_txn_req *req, const struct compat_rules 
                       size_t ops_max, struct arena *scratch)
 {
     int err = txn_validate_nested(req, rules, ops_max);
-    err = err != 0 ? err : ops_overlap(req->success, req->success_count, scratch);
-    return err != 0 ? err : ops_overlap(req->failure, req->failure_count, scratch);
+    if (err != 0) {
+        return err;
+    }
+    err = ops_overlap(req->success, req->success_count, scratch);
+    if (err != 0) {
+        return err;
+    }
+    return ops_overlap(req->failure, req->failure_count, scratch);
 }
 
 /* ---- classification ---- */

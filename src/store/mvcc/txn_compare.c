@@ -22,7 +22,7 @@ enum { OPERAND_VERSION = 4, OPERAND_CREATE, OPERAND_MOD, OPERAND_VALUE, OPERAND_
 static bool number_holds(const struct wire_compare *c, uint32_t operand, int64_t actual)
 {
     int64_t operand_value = c->operand_field == operand ? c->number : 0;
-    return result_holds(c->result, actual < operand_value ? -1 : (actual > operand_value ? 1 : 0));
+    return result_holds(c->result, (actual > operand_value) - (actual < operand_value));
 }
 
 static bool kv_holds(const struct wire_compare *c, const struct wire_kv *kv)
@@ -47,9 +47,10 @@ static bool missing_holds(const struct wire_compare *c)
 
 static enum key_fields fields_of(const struct wire_compare *c)
 {
-    return c->target == WIRE_COMPARE_VALUE   ? FIELDS_VALUE
-           : c->target == WIRE_COMPARE_LEASE ? FIELDS_LEASE
-                                             : FIELDS_REVISIONS;
+    if (c->target == WIRE_COMPARE_VALUE) {
+        return FIELDS_VALUE;
+    }
+    return c->target == WIRE_COMPARE_LEASE ? FIELDS_LEASE : FIELDS_REVISIONS;
 }
 
 static int key_holds(struct mvcc_store *s, const struct wire_compare *c, const struct keyview *key,
@@ -168,5 +169,8 @@ enum txn_branch txn_branch(struct mvcc_store *s, const struct wire_txn_req *req,
     }
     *budget = step_is_spent(s) ? 0 : s->step.work_end - s->counts.work;
     buf_deinit(&cursor.key);
-    return step_end(s, err) != 0 ? TXN_EITHER : holds ? TXN_SUCCESS : TXN_FAILURE;
+    if (step_end(s, err) != 0) {
+        return TXN_EITHER;
+    }
+    return holds ? TXN_SUCCESS : TXN_FAILURE;
 }

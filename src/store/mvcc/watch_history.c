@@ -422,7 +422,9 @@ static int chunk_deliver(struct watchable_store *ws)
     }
     chunk_limit_watchers(ws);
     int err = chunk_encode(ws);
-    err = err != 0 ? err : chunk_send(ws);
+    if (err == 0) {
+        err = chunk_send(ws);
+    }
     watch_match_end(ws);
     if (err == ERR_COLD) {
         job_request(ws, WATCH_JOB_PREV);
@@ -493,5 +495,8 @@ int watchable_catch_up(struct watchable_store *ws)
         }
     }
     ws->err = err;
-    return err != 0 || ws->is_job_wanted ? err : ERR_AGAIN;
+    if (err != 0 || ws->is_job_wanted) {
+        return err;
+    }
+    return ERR_AGAIN;
 }

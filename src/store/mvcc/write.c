@@ -220,13 +220,19 @@ static int key_check(const struct mvcc_store *s, const struct wire_put_req *req)
 int write_put_check(const struct mvcc_store *s, const struct wire_put_req *req)
 {
     int err = lease_check(s, req);
-    return err != 0 ? err : key_check(s, req);
+    if (err != 0) {
+        return err;
+    }
+    return key_check(s, req);
 }
 
 int write_txn_put_check(const struct mvcc_store *s, const struct wire_put_req *req)
 {
     int err = s->opts.compat->rules->txn_key_before_lease ? key_check(s, req) : 0;
-    return err != 0 ? err : write_put_check(s, req);
+    if (err != 0) {
+        return err;
+    }
+    return write_put_check(s, req);
 }
 
 int write_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body)
@@ -236,7 +242,12 @@ int write_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *
     bool exists = is_live(&pos);
     bool reads_record = exists && write_put_needs_record(req, body);
     struct slice value = req->value;
-    int64_t lease = req->ignore_lease ? (exists ? pos.view.lease : 0) : req->lease;
+    int64_t lease;
+    if (req->ignore_lease) {
+        lease = exists ? pos.view.lease : 0;
+    } else {
+        lease = req->lease;
+    }
     struct backend_record record;
     if (reads_record) {
         struct keystate state;
@@ -270,7 +281,10 @@ int mvcc_apply_put(struct mvcc_store *s, const struct wire_put_req *req, struct 
         write_begin(s);
     }
     int err = write_put_check(s, req);
-    return write_step_end(s, err != 0 ? err : write_put(s, req, body));
+    if (err == 0) {
+        err = write_put(s, req, body);
+    }
+    return write_step_end(s, err);
 }
 
 /* ---- delete ---- */
@@ -341,5 +355,8 @@ int mvcc_apply_lease_revoke(struct mvcc_store *s, int64_t lease_id)
         s->revoking_lease = lease_id;
     }
     int err = write_step_end(s, lease_keys_delete(s, lease_id));
-    return err != 0 ? err : lessor_remove(s->opts.lessor, lease_id);
+    if (err != 0) {
+        return err;
+    }
+    return lessor_remove(s->opts.lessor, lease_id);
 }

@@ -72,9 +72,13 @@ static int ops_check_lease_sizes(const struct mvcc_store *s, const struct wire_o
 {
     int err = 0;
     for (size_t i = 0; err == 0 && i < count; i++) {
-        err = ops[i].kind == WIRE_OP_PUT   ? mvcc_put_check_lease_size(s, &ops[i].put)
-              : ops[i].kind == WIRE_OP_TXN ? mvcc_txn_check_lease_sizes(s, ops[i].txn)
-                                           : 0;
+        if (ops[i].kind == WIRE_OP_PUT) {
+            err = mvcc_put_check_lease_size(s, &ops[i].put);
+        } else if (ops[i].kind == WIRE_OP_TXN) {
+            err = mvcc_txn_check_lease_sizes(s, ops[i].txn);
+        } else {
+            err = 0;
+        }
     }
     return err;
 }
@@ -82,7 +86,10 @@ static int ops_check_lease_sizes(const struct mvcc_store *s, const struct wire_o
 int mvcc_txn_check_lease_sizes(const struct mvcc_store *s, const struct wire_txn_req *req)
 {
     int err = ops_check_lease_sizes(s, req->success, req->success_count);
-    return err != 0 ? err : ops_check_lease_sizes(s, req->failure, req->failure_count);
+    if (err != 0) {
+        return err;
+    }
+    return ops_check_lease_sizes(s, req->failure, req->failure_count);
 }
 
 uint64_t mvcc_delete_write_bytes(const struct mvcc_store *s, const struct wire_delete_req *req)

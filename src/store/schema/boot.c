@@ -230,7 +230,9 @@ int schema_last_revision(struct bolt_tx *tx, int64_t *out)
     if (err == 0) {
         bolt_cursor_init(&cursor, tx, keys, 0);
         err = bolt_cursor_last(&cursor, &item);
-        err = err == 0 ? backend_rev_decode(item.key, &rev) : err;
+        if (err == 0) {
+            err = backend_rev_decode(item.key, &rev);
+        }
         bolt_cursor_release(&cursor);
     }
     *out = err == 0 ? rev.main : 0;

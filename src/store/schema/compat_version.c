@@ -164,9 +164,10 @@ int compat_detect(struct semver storage, struct semver cluster, enum compat_vers
 enum compat_version compat_lowest(struct semver cluster)
 {
     uint32_t minor = cluster.minor;
-    return minor < COMPAT_3_5      ? COMPAT_3_5
-           : minor > COMPAT_LATEST ? COMPAT_LATEST
-                                   : (enum compat_version)minor;
+    if (minor < COMPAT_3_5) {
+        return COMPAT_3_5;
+    }
+    return minor > COMPAT_LATEST ? COMPAT_LATEST : (enum compat_version)minor;
 }
 
 enum compat_version compat_highest(struct semver cluster)

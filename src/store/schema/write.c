@@ -182,7 +182,10 @@ int schema_tx_put(struct bolt_tx *tx, enum schema_bucket bucket, struct slice ke
 {
     struct bolt_bucket *b;
     int err = tx_bucket(tx, bucket, &b);
-    return err != 0 ? err : bolt_bucket_put(b, key, value);
+    if (err != 0) {
+        return err;
+    }
+    return bolt_bucket_put(b, key, value);
 }
 
 int schema_tx_put_index(struct bolt_tx *tx, uint64_t index, uint64_t term)
@@ -231,7 +234,10 @@ static int tx_clear_bucket(struct bolt_tx *tx, enum schema_bucket bucket)
 int schema_tx_clear_members(struct bolt_tx *tx)
 {
     int err = tx_clear_bucket(tx, SCHEMA_MEMBERS);
-    return err != 0 ? err : tx_clear_bucket(tx, SCHEMA_MEMBERS_REMOVED);
+    if (err != 0) {
+        return err;
+    }
+    return tx_clear_bucket(tx, SCHEMA_MEMBERS_REMOVED);
 }
 
 int schema_tx_clear_alarms(struct bolt_tx *tx)
@@ -267,5 +273,8 @@ int schema_tx_put_storage_version(struct bolt_tx *tx, struct semver v)
         return schema_tx_put(tx, SCHEMA_META, key, semver_slice(v, text));
     }
     int err = tx_bucket(tx, SCHEMA_META, &b);
-    return err != 0 ? err : bolt_bucket_delete_key(b, key);
+    if (err != 0) {
+        return err;
+    }
+    return bolt_bucket_delete_key(b, key);
 }

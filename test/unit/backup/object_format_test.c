@@ -37,7 +37,10 @@ static int unpack(struct slice object, struct backup_header *head, struct buf *o
     struct slice content;
     buf_clear(out);
     int err = backup_header_read(object, head, &content);
-    return err != 0 ? err : backup_unpack(head, content, collect, out);
+    if (err != 0) {
+        return err;
+    }
+    return backup_unpack(head, content, collect, out);
 }
 
 static void fill(struct buf *b, size_t len, uint64_t seed)

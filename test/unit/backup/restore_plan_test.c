@@ -144,7 +144,9 @@ static void plans_match_the_table(void **state)
         struct buf text = BUF_INIT;
         list_make(&l, r->objects);
         int err = backup_target_parse(r->target, &t, &text);
-        err = err != 0 ? err : backup_plan_make(&l, t, &p, &text);
+        if (err == 0) {
+            err = backup_plan_make(&l, t, &p, &text);
+        }
         if (err == 0) {
             plan_text(&p, &text);
             backup_plan_deinit(&p);

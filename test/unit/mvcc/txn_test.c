@@ -830,7 +830,9 @@ static void one_random(struct world *w, struct arena *a, unsigned *ran, unsigned
     }
     struct expect e = {.w = w, .before = w->rev};
     int want = w->level->rules->txn_puts_first ? check_naive(&e, t, false) : 0;
-    want = want != 0 ? want : check_naive(&e, t, true);
+    if (want == 0) {
+        want = check_naive(&e, t, true);
+    }
     int64_t rev;
     size_t events = w->events;
     int got = world_txn(w, t, &rev);

@@ -238,7 +238,10 @@ static int spawn_and_wait(char *const argv[], const char *const env_extra[], str
 {
     int pid = -1;
     int err = os_spawn(argv, env_extra, &pid);
-    return err != 0 ? err : os_child_wait(pid, out);
+    if (err != 0) {
+        return err;
+    }
+    return os_child_wait(pid, out);
 }
 
 static void spawns_child_processes(void **state)

@@ -413,7 +413,9 @@ static void synced_entries_survive_any_single_failure(void **state)
                                                          "and more of it")};
                 const struct raft_hard_state hs = {1, 1, i};
                 err = wal_append(f.wal, &e, 1, &hs);
-                err = err == 0 ? wal_sync(f.wal) : err;
+                if (err == 0) {
+                    err = wal_sync(f.wal);
+                }
                 synced = err == 0 ? i : synced;
             }
             f.fs->fail_op = MEMFS_NONE;

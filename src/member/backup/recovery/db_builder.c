@@ -71,9 +71,11 @@ static int tx_begin(struct backup_builder *b)
     }
     b->tx_bytes = 0;
     err = schema_tx_create_buckets(b->tx);
-    err = err != 0 ? err
-                   : bolt_bucket_open(b->tx, NULL, 0, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_KEY]),
-                                      &b->records);
+    if (err != 0) {
+        return err;
+    }
+    err =
+        bolt_bucket_open(b->tx, NULL, 0, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_KEY]), &b->records);
     if (err == 0) {
         bolt_bucket_pack(b->records);
     }
@@ -94,7 +96,10 @@ static int tx_account(struct backup_builder *b, size_t bytes)
         return 0;
     }
     int err = tx_commit(b);
-    return err != 0 ? err : tx_begin(b);
+    if (err != 0) {
+        return err;
+    }
+    return tx_begin(b);
 }
 
 static int fail(struct backup_builder *b, int err, const char *what, struct buf *error)
@@ -134,7 +139,9 @@ int backup_builder_open(const struct backup_builder_options *o, struct backup_bu
     map_init(&b->lease_ttls);
     arena_init(&b->arena, ARENA_BYTES);
     err = tx_begin(b);
-    err = err != 0 ? err : schema_tx_clear_alarms(b->tx);
+    if (err == 0) {
+        err = schema_tx_clear_alarms(b->tx);
+    }
     if (err != 0) {
         (void)fail(b, err, "cannot modify the restored database", error);
         backup_builder_close(b);
@@ -196,7 +203,10 @@ static int record_put(struct backup_builder *b, struct backend_rev rev, struct s
 {
     uint8_t key[BACKEND_TOMBSTONE_BYTES];
     int err = bolt_bucket_put(b->records, slice_make(key, backend_rev_encode(rev, key)), value);
-    return err != 0 ? err : tx_account(b, value.len + BACKEND_TOMBSTONE_BYTES);
+    if (err != 0) {
+        return err;
+    }
+    return tx_account(b, value.len + BACKEND_TOMBSTONE_BYTES);
 }
 
 /* Compares the revision just read with an earlier copy of it. Two uploaders of one history write
@@ -252,7 +262,10 @@ static int on_record(void *arg, struct backend_rev rev, struct slice value)
     c->is_replaced = true;
     err = c->rev.main == 0 ? 0 : record_remove(b, c->rev);
     c->rev = rev.is_tombstone ? (struct backend_rev){0} : rev;
-    return err != 0 || rev.is_tombstone ? err : record_put(b, rev, value);
+    if (err != 0 || rev.is_tombstone) {
+        return err;
+    }
+    return record_put(b, rev, value);
 }
 
 static void on_lease_list(void *arg, struct slice list)
@@ -284,7 +297,10 @@ static int on_row(void *arg, unsigned bucket, struct slice key, struct slice val
         return bucket == SCHEMA_LEASE ? lease_remember(b, value) : 0;
     }
     int err = schema_tx_put(b->tx, (enum schema_bucket)bucket, key, value);
-    return err != 0 ? err : tx_account(b, key.len + value.len);
+    if (err != 0) {
+        return err;
+    }
+    return tx_account(b, key.len + value.len);
 }
 
 /* Removes all users, roles, members and versions, which the current segment replaces. */
@@ -296,8 +312,14 @@ static int state_clear(struct backup_builder *b)
             err = bolt_bucket_delete(b->tx, NULL, slice_cstr(SCHEMA_BUCKET_NAMES[i]));
         }
     }
-    err = err != 0 ? err : schema_tx_create_buckets(b->tx);
-    return err != 0 ? err : schema_tx_put_storage_version(b->tx, (struct semver){0});
+    if (err != 0) {
+        return err;
+    }
+    err = schema_tx_create_buckets(b->tx);
+    if (err != 0) {
+        return err;
+    }
+    return schema_tx_put_storage_version(b->tx, (struct semver){0});
 }
 
 int backup_builder_auth_version(struct backup_builder *b, uint64_t *out, struct buf *error)
@@ -329,8 +351,15 @@ int backup_builder_add(struct backup_builder *b, const struct backup_plan_segmen
         err = state_clear(b);
     }
     const struct backup_segment_reader reader = {on_record, on_row, b, on_lease_list};
-    err = err != 0 ? err : backup_segment_read(&header, content, &reader);
-    err = err != 0 ? err : overlap_check(b);
+    if (err != 0) {
+        goto out;
+    }
+    err = backup_segment_read(&header, content, &reader);
+    if (err != 0) {
+        goto out;
+    }
+    err = overlap_check(b);
+out:
     if (b->forked_at != 0) {
         buf_printf(error,
                    "it contradicts another object at revision %" PRId64
@@ -359,7 +388,9 @@ static int base_cleanup_batch(struct backup_builder *b, struct backend_rev *at)
     while (err == 0) {
         struct wire_kv kv;
         err = backend_rev_decode(item.key, at);
-        err = err != 0 ? err : wire_kv_decode(item.value, &kv);
+        if (err == 0) {
+            err = wire_kv_decode(item.value, &kv);
+        }
         if (err == 0 && at->main > b->o.base_revision) {
             err = ERR_END;
         } else if (err == 0 && b->tx_bytes >= BUILD_TX_BYTES) {
@@ -371,7 +402,9 @@ static int base_cleanup_batch(struct backup_builder *b, struct backend_rev *at)
             err = record_remove(b, *at);
             b->tx_bytes += PAGE_BYTES;
         }
-        err = err != 0 ? err : bolt_cursor_next(&c, &item);
+        if (err == 0) {
+            err = bolt_cursor_next(&c, &item);
+        }
     }
     bolt_cursor_release(&c);
     return err;
@@ -413,9 +446,10 @@ static int leases_complete(struct backup_builder *b)
     struct slice list = buf_slice(&b->lease_list);
     struct schema_lease lease = {0};
     int err = b->has_lease_list ? schema_tx_clear_leases(b->tx) : 0;
-    err = err != 0 ? err
-                   : bolt_bucket_open(b->tx, NULL, 0, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_LEASE]),
-                                      &leases);
+    if (err != 0) {
+        return err;
+    }
+    err = bolt_bucket_open(b->tx, NULL, 0, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_LEASE]), &leases);
     while (err == 0 && backup_lease_list_next(&list, &lease) == 0) {
         err = lease_ensure(leases, lease);
     }
@@ -433,23 +467,40 @@ static int leases_complete(struct backup_builder *b)
 static int leases_and_auth_finish(struct backup_builder *b)
 {
     int err = b->o.overrides.no_leases ? schema_tx_clear_leases(b->tx) : leases_complete(b);
-    return err != 0 || !b->o.overrides.no_auth ? err : schema_tx_put_auth_enabled(b->tx, false);
+    if (err != 0 || !b->o.overrides.no_auth) {
+        return err;
+    }
+    return schema_tx_put_auth_enabled(b->tx, false);
+}
+
+static int final_commit(struct backup_builder *b, int64_t *out_last)
+{
+    int err;
+    if (b->has_replaced) {
+        err = base_cleanup(b);
+        if (err != 0) {
+            return err;
+        }
+        err = schema_tx_put_scheduled_compact(b->tx, b->o.history_from);
+        if (err != 0) {
+            return err;
+        }
+    }
+    err = leases_and_auth_finish(b);
+    if (err != 0) {
+        return err;
+    }
+    err = schema_last_revision(b->tx, out_last);
+    if (err != 0) {
+        return err;
+    }
+    return tx_commit(b);
 }
 
 int backup_builder_finish(struct backup_builder *b, int64_t *out_last, struct buf *error)
 {
     ensure(b->tx != NULL && b->forked_at == 0);
-    int err = 0;
-    if (b->has_replaced) {
-        err = base_cleanup(b);
-        err = err != 0 ? err : schema_tx_put_scheduled_compact(b->tx, b->o.history_from);
-    }
-    err = err != 0 ? err : leases_and_auth_finish(b);
-    err = err != 0 ? err : schema_last_revision(b->tx, out_last);
-    if (b->tx != NULL) {
-        int committed = err == 0 ? tx_commit(b) : 0;
-        err = err != 0 ? err : committed;
-    }
+    int err = final_commit(b, out_last);
     if (err != 0) {
         (void)fail(b, err, "cannot finalize the restored database", error);
     }

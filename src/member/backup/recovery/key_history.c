@@ -75,12 +75,17 @@ static int segment_read(struct history_scan *l, const struct backup_segment *seg
     backup_segment_name(&l->timeline, segment, name);
     struct backup_seal seal;
     int err = backup_fetch_object(l->f, name, &l->timeline_id, &seal, l->error);
-    err = err != 0 ? err : backup_fetch_decrypt(l->f, name, l->error);
+    if (err != 0) {
+        return err;
+    }
+    err = backup_fetch_decrypt(l->f, name, l->error);
     if (err != 0) {
         return err;
     }
     err = backup_header_read(rcbuf_slice(l->f->call.bytes), header, &content);
-    err = err != 0 ? err : backup_segment_read(header, content, &reader);
+    if (err == 0) {
+        err = backup_segment_read(header, content, &reader);
+    }
     if (err != 0) {
         buf_printf(l->error, "%s/%s: %s", l->f->store->url, name, err_text(err));
     }

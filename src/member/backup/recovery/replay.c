@@ -79,7 +79,10 @@ static int object_load(struct replay *r, const char *name, struct backup_seal *s
 {
     struct slice content;
     int err = backup_fetch_object(r->f, name, &r->timeline_id, seal, error);
-    err = err != 0 ? err : backup_fetch_decrypt(r->f, name, error);
+    if (err != 0) {
+        return err;
+    }
+    err = backup_fetch_decrypt(r->f, name, error);
     if (err == 0 && backup_header_read(rcbuf_slice(r->f->call.bytes), r->header, &content) != 0) {
         err = fail_object(r, name, "it is corrupt: it has no valid header", error);
     }
@@ -179,7 +182,10 @@ static int pieces_join(struct replay *r, struct backup_base_join *j)
         struct backup_seal seal;
         backup_base_name(&r->timeline, &base, name);
         int err = object_load(r, name, &seal, r->error);
-        err = err != 0 ? err : base_trust_check(r);
+        if (err != 0) {
+            return err;
+        }
+        err = base_trust_check(r);
         if (err != 0) {
             return err;
         }
@@ -355,7 +361,10 @@ static int segment_apply(struct replay *r, struct backup_builder *b,
                    part.name.from < reached ? part.name.from : reached);
     }
     buf_deinit(&text);
-    return err != 0 ? err : users_track(r, b, &part.name);
+    if (err != 0) {
+        return err;
+    }
+    return users_track(r, b, &part.name);
 }
 
 static int chain_verify(struct replay *r)
@@ -403,8 +412,15 @@ static int log_apply(struct replay *r, int64_t *out_last)
     for (size_t i = 0; err == 0 && i < p->part_count; i++) {
         err = segment_apply(r, b, p->parts[i]);
     }
-    err = err != 0 ? err : chain_verify(r);
-    err = err != 0 ? err : users_verify(r);
+    if (err != 0) {
+        goto out;
+    }
+    err = chain_verify(r);
+    if (err != 0) {
+        goto out;
+    }
+    err = users_verify(r);
+out:
     backup_chain_deinit(&r->chain);
     if (err != 0) {
         backup_builder_close(b);
@@ -520,12 +536,21 @@ static int attempt(struct replay *r, struct backup_point *out)
     ensure(r->plan.base.piece_count > 0); /* the listing was for this target */
     r->done = 0;
     err = free_space_check(r);
-    err = err != 0 ? err : base_download(r);
+    if (err == 0) {
+        err = base_download(r);
+    }
     if (is_rejection(err) && !r->f->is_verifying) {
         err = base_exclude(r, &r->plan.base, r->error);
     }
-    err = err != 0 ? err : log_apply(r, &out->last_record);
-    err = err != 0 ? err : file_sync(r);
+    if (err != 0) {
+        goto out;
+    }
+    err = log_apply(r, &out->last_record);
+    if (err != 0) {
+        goto out;
+    }
+    err = file_sync(r);
+out:
     out->revision = r->plan.revision;
     out->time_s = r->plan.time_s;
     out->base = r->plan.base.revision;
@@ -547,7 +572,9 @@ int backup_fetch_point(struct backup_fetch *f, struct backup_timeline timeline,
     }
     int err = backup_fetch_timeline_id(f, timeline, &r.timeline_id, error);
     r.header = mem_alloc(sizeof(*r.header));
-    err = err != 0 ? err : attempt(&r, out);
+    if (err == 0) {
+        err = attempt(&r, out);
+    }
     while (err == ERR_AGAIN) {
         buf_clear(error);
         err = attempt(&r, out);
@@ -573,9 +600,9 @@ int backup_fetch_target(struct backup_fetch *f, const struct backup_timeline_inf
         return err;
     }
     err = number != 0 ? 0 : backup_timeline_for_target(timelines, count, target, out_chosen, error);
-    err = err != 0
-              ? err
-              : backup_fetch_point(f, timelines[*out_chosen].timeline, target, path, out, error);
+    if (err == 0) {
+        err = backup_fetch_point(f, timelines[*out_chosen].timeline, target, path, out, error);
+    }
     if (err == ERR_NOT_FOUND) {
         backup_timeline_suggest(timelines, count, *out_chosen, target, error);
     }

@@ -184,7 +184,10 @@ int backup_repository_first_object(const struct backup_fetch *f, struct buf *out
         return err;
     }
     err = names_visit(f, "", OBJSTORE_DIRS, directory_visit, &s, error);
-    return err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    return s.err;
 }
 
 /* ---- writing ---- */

@@ -54,7 +54,10 @@ static int object_read(struct verifier *c, const char *name, struct backup_seal 
 {
     int err = backup_fetch_object(c->f, name, &c->timeline_id, seal, c->error);
     *out_is_opaque = err == 0 && seal->is_encrypted && c->f->key == NULL;
-    return err != 0 || *out_is_opaque ? err : backup_fetch_decrypt(c->f, name, c->error);
+    if (err != 0 || *out_is_opaque) {
+        return err;
+    }
+    return backup_fetch_decrypt(c->f, name, c->error);
 }
 
 static void progress(struct verifier *c, size_t done, size_t count)
@@ -79,7 +82,9 @@ static int segment_parse(struct verifier *c, const char *name, struct backup_hea
     const struct backup_segment_reader reader = {.on_record = on_record};
     struct slice content;
     int err = backup_header_read(rcbuf_slice(c->f->call.bytes), header, &content);
-    err = err != 0 ? err : backup_segment_read(header, content, &reader);
+    if (err == 0) {
+        err = backup_segment_read(header, content, &reader);
+    }
     if (err != 0) {
         buf_printf(c->error, "%s/%s: %s", c->f->store->url, name, err_text(err));
     }
@@ -102,7 +107,9 @@ static int segment_read(struct verifier *c, const struct backup_plan *p,
         err = ERR_CORRUPT;
     }
     c->is_opaque = c->is_opaque || (is_opaque && !backup_segment_precedes(segment, &p->base));
-    err = err != 0 || is_opaque ? err : segment_parse(c, name, header);
+    if (err == 0 && !is_opaque) {
+        err = segment_parse(c, name, header);
+    }
     const struct backup_chain_entry entry = backup_chain_entry_of(segment, err == 0 ? &seal : NULL);
     backup_chain_add(chain, &entry);
     if ((is_corruption(err) || err == ERR_ACCESS) && backup_segment_precedes(segment, &p->base)) {
@@ -197,8 +204,11 @@ static int file_compare(struct verifier *c, struct bolt_tx *tx)
     struct mvcc_hash_value actual = {0};
     int64_t newest;
     int err = bolt_check(tx, on_problem, c->error);
-    if (err != 0 || c->error->len > 0) {
-        return err != 0 ? err : ERR_CORRUPT;
+    if (err != 0) {
+        return err;
+    }
+    if (c->error->len > 0) {
+        return ERR_CORRUPT;
     }
     err = mvcc_hash_file(tx, p->revision, p->compact_revision, &actual, &newest);
     if (err == 0 && actual.compact_rev != p->compact_revision) {
@@ -301,7 +311,10 @@ static int plan_find(struct verifier *c, struct backup_plan *p)
 static int plan_verify(struct verifier *c, const struct backup_plan *p)
 {
     int err = pieces_read(c, p, 1, 1);
-    err = err != 0 ? err : log_read(c, p);
+    if (err != 0) {
+        goto out;
+    }
+    err = log_read(c, p);
     if (err == 0 && c->lacks_users) {
         buf_append_cstr(c->error,
                         "the change log ends inside a backlog, before the upload of a change "
@@ -316,6 +329,7 @@ static int plan_verify(struct verifier *c, const struct backup_plan *p)
     if (err == 0 && !c->is_opaque) {
         err = has_hash ? restore_and_compare(c, &p->base) : ERR_RPC_COMPACTED;
     }
+out:
     if (err != ERR_RPC_COMPACTED) {
         return err;
     }
@@ -337,12 +351,20 @@ int backup_verify(struct backup_fetch *f, struct backup_timeline timeline, const
         return err;
     }
     err = plan_find(&c, &plan);
-    err = err != 0 ? err : plan_verify(&c, &plan);
+    if (err == 0) {
+        err = plan_verify(&c, &plan);
+    }
     backup_plan_deinit(&plan);
     if (err == ERR_END) {
         return ERR_NOT_FOUND;
     }
-    out->outcome = err != 0 ? BACKUP_DIFFERS : c.is_opaque ? BACKUP_INTACT : BACKUP_EQUAL;
+    if (err != 0) {
+        out->outcome = BACKUP_DIFFERS;
+    } else if (c.is_opaque) {
+        out->outcome = BACKUP_INTACT;
+    } else {
+        out->outcome = BACKUP_EQUAL;
+    }
     return is_corruption(err) ? 0 : err;
 }
 

@@ -55,8 +55,14 @@ static int copy_begin(struct backup_base_writer *m, struct env_disk *disk, const
     const unsigned flags =
         ENV_OPEN_READ | ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC | ENV_OPEN_BACKGROUND;
     int err = disk->ops->open(disk, path, flags, FILE_MODE, &m->copy);
-    err = err != 0 ? err : m->copy->ops->preallocate(m->copy, 2 * m->file_bytes);
-    return err != 0 ? err : m->copy->ops->truncate(m->copy, m->file_bytes);
+    if (err != 0) {
+        return err;
+    }
+    err = m->copy->ops->preallocate(m->copy, 2 * m->file_bytes);
+    if (err != 0) {
+        return err;
+    }
+    return m->copy->ops->truncate(m->copy, m->file_bytes);
 }
 
 int backup_base_writer_copy(struct backup_base_writer *m, struct env_disk *disk, const char *path)
@@ -65,10 +71,15 @@ int backup_base_writer_copy(struct backup_base_writer *m, struct env_disk *disk,
     uint64_t left = m->file_bytes - m->copied;
     const struct slice part = {m->buffer, left < m->piece_bytes ? (size_t)left : m->piece_bytes};
     int err = m->copy == NULL ? copy_begin(m, disk, path) : 0;
-    err = err != 0 ? err
-                   : bolt_copy_read_verified(backend_view_tx(m->view), &m->verified, m->copied,
-                                             m->buffer, part.len);
-    err = err != 0 ? err : m->copy->ops->write_at(m->copy, &part, 1, m->copied);
+    if (err != 0) {
+        return err;
+    }
+    err = bolt_copy_read_verified(backend_view_tx(m->view), &m->verified, m->copied, m->buffer,
+                                  part.len);
+    if (err != 0) {
+        return err;
+    }
+    err = m->copy->ops->write_at(m->copy, &part, 1, m->copied);
     if (err != 0) {
         return err;
     }
@@ -83,7 +94,10 @@ static int file_read(struct backup_base_writer *m, uint64_t at, size_t len)
     int err = m->is_copied ? m->copy->ops->read_at(m->copy, m->buffer, len, at, &got)
                            : bolt_copy_read_verified(backend_view_tx(m->view), &m->verified, at,
                                                      m->buffer, len);
-    return err != 0 ? err : got == len ? 0 : ERR_IO;
+    if (err != 0) {
+        return err;
+    }
+    return got == len ? 0 : ERR_IO;
 }
 
 /* Reads the piece at offset `at` into m->buffer. The last piece ends with the checksum. */
@@ -122,7 +136,9 @@ int backup_base_writer_next(struct backup_base_writer *m, struct rcbuf **out)
     struct backup_packer *p = backup_packer_create(ZSTD_LEVEL);
     m->header.piece = ++m->name.piece;
     err = backup_packer_add(p, slice_make(m->buffer, len));
-    err = err != 0 ? err : backup_packer_finish(p, &m->header, out);
+    if (err == 0) {
+        err = backup_packer_finish(p, &m->header, out);
+    }
     backup_packer_destroy(p);
     return err;
 }
@@ -153,7 +169,9 @@ static int join_bytes(void *arg, struct slice bytes)
     size_t writable = total > SHA256_BYTES ? total - SHA256_BYTES : 0;
     size_t from_tail = writable < j->tail_len ? writable : j->tail_len;
     int err = join_write(j, slice_make(j->tail, from_tail));
-    err = err != 0 ? err : join_write(j, slice_make(bytes.data, writable - from_tail));
+    if (err == 0) {
+        err = join_write(j, slice_make(bytes.data, writable - from_tail));
+    }
     memmove(j->tail, j->tail + from_tail, j->tail_len - from_tail);
     j->tail_len -= from_tail;
     size_t left = bytes.len - (writable - from_tail);

@@ -214,7 +214,9 @@ static int state_rows(struct backend_view *view, struct buf *out)
     }
     struct backend_record v;
     struct slice key = SLICE_LIT(SCHEMA_META_STORAGE_VERSION);
-    err = err != 0 ? err : backend_view_get(view, SCHEMA_META, key, &v);
+    if (err == 0) {
+        err = backend_view_get(view, SCHEMA_META, key, &v);
+    }
     if (err == 0) {
         row_append(out, SCHEMA_META, key, v.value);
         backend_record_release(&v);
@@ -293,8 +295,12 @@ static int segment_encode(struct encoder *k)
     h->to = h->from;
     h->index = backend_view_index(m->view);
     int err = backup_digest_add(m->view, m->digest_to, h->from, &m->digest.value);
-    err = err != 0 ? err : backup_auth_version_read(backend_view_tx(m->view), &h->auth_version);
-    err = err != 0 ? err : backend_view_scan(m->view, h->from + 1, on_record, k);
+    if (err == 0) {
+        err = backup_auth_version_read(backend_view_tx(m->view), &h->auth_version);
+    }
+    if (err == 0) {
+        err = backend_view_scan(m->view, h->from + 1, on_record, k);
+    }
     if (err == ERR_END) {
         /* the last revision may have no record */
         h->to = m->newest > h->to ? m->newest : h->to;
@@ -306,11 +312,30 @@ static int segment_encode(struct encoder *k)
         .to = h->to, .from = h->from, .time_s = marks_truncate(h, m->now_s)};
     bool has_same_users =
         h->mark_count > 0 && h->marks[h->mark_count - 1].auth_version == h->auth_version;
-    err = err != 0 ? err : add_leases(k);
-    err = err != 0 || (m->is_partial && !has_same_users) ? err : add_state(k);
-    err = err != 0 || m->is_partial ? err : add_lease_list(k);
-    err = err != 0 ? err : backup_fingerprint(m->view, h->to, &m->name.fingerprint);
-    return err != 0 ? err : backup_packer_finish(k->pack, h, &m->object);
+    if (err != 0) {
+        return err;
+    }
+    err = add_leases(k);
+    if (err != 0) {
+        return err;
+    }
+    if (!(m->is_partial && !has_same_users)) {
+        err = add_state(k);
+    }
+    if (err != 0) {
+        return err;
+    }
+    if (!m->is_partial) {
+        err = add_lease_list(k);
+    }
+    if (err != 0) {
+        return err;
+    }
+    err = backup_fingerprint(m->view, h->to, &m->name.fingerprint);
+    if (err != 0) {
+        return err;
+    }
+    return backup_packer_finish(k->pack, h, &m->object);
 }
 
 int backup_segment_write(struct backup_segment_writer *m)
@@ -377,7 +402,10 @@ static int read_record(struct decoder *x, struct slice field)
             value = s.bytes;
         }
     }
-    int err = s.err != 0 ? s.err : backend_rev_decode(key, &rev);
+    int err = s.err;
+    if (err == 0) {
+        err = backend_rev_decode(key, &rev);
+    }
     if (err != 0) {
         return err;
     }
@@ -412,13 +440,17 @@ static int read_row(struct decoder *x, struct slice field)
             part[s.field] = s.bytes;
         }
     }
-    int err = s.err != 0 ? s.err : bucket_of(part[ROW_BUCKET], part[ROW_KEY], &bucket);
+    int err = s.err;
+    if (err == 0) {
+        err = bucket_of(part[ROW_BUCKET], part[ROW_KEY], &bucket);
+    }
     if (err == 0 && (part[ROW_KEY].len == 0 || part[ROW_KEY].len > BOLT_KEY_BYTES_MAX)) {
         err = ERR_CORRUPT;
     }
-    return err != 0 || x->r->on_row == NULL
-               ? err
-               : x->r->on_row(x->r->arg, bucket, part[ROW_KEY], part[ROW_VALUE]);
+    if (err != 0 || x->r->on_row == NULL) {
+        return err;
+    }
+    return x->r->on_row(x->r->arg, bucket, part[ROW_KEY], part[ROW_VALUE]);
 }
 
 int backup_lease_list_next(struct slice *list, struct schema_lease *lease)
@@ -471,10 +503,16 @@ static int read_field(struct decoder *x, struct slice in, size_t *used)
     }
     struct slice field = slice_make(in.data + a + b, (size_t)len);
     *used = a + b + (size_t)len;
-    return tag >> 3 == F_RECORD       ? read_record(x, field)
-           : tag >> 3 == F_ROW        ? read_row(x, field)
-           : tag >> 3 == F_LEASE_LIST ? read_lease_list(x, field)
-                                      : 0;
+    if (tag >> 3 == F_RECORD) {
+        return read_record(x, field);
+    }
+    if (tag >> 3 == F_ROW) {
+        return read_row(x, field);
+    }
+    if (tag >> 3 == F_LEASE_LIST) {
+        return read_lease_list(x, field);
+    }
+    return 0;
 }
 
 static int on_bytes(void *arg, struct slice bytes)
@@ -499,7 +537,9 @@ int backup_segment_read(const struct backup_header *header, struct slice content
 {
     struct decoder x = {.header = header, .r = r, .last = {.main = -1}};
     int err = backup_unpack(header, content, on_bytes, &x);
-    err = err == 0 && x.pending.len > 0 ? ERR_CORRUPT : err;
+    if (err == 0 && x.pending.len > 0) {
+        err = ERR_CORRUPT;
+    }
     buf_deinit(&x.pending);
     return err;
 }

@@ -158,7 +158,9 @@ static int file_add(struct cms_recipients *r, struct env_disk *disk, const char 
 {
     struct buf pem = BUF_INIT;
     int err = file_read(disk, file, &pem, error);
-    err = err != 0 ? err : certs_add(r, file, buf_slice(&pem), error);
+    if (err == 0) {
+        err = certs_add(r, file, buf_slice(&pem), error);
+    }
     if (err == 0 && memmem(pem.data, pem.len, "PRIVATE KEY-----", 16) != NULL) {
         log_warn(
             "the backup certificate file also contains a private key; an attacker on this machine "
@@ -205,7 +207,9 @@ int cms_recipients_load(struct env_disk *disk, const char *files, struct cms_rec
         mem_free(file);
         at = end == NULL ? NULL : end + 1;
     }
-    err = err != 0 ? err : recipients_check(r, error);
+    if (err == 0) {
+        err = recipients_check(r, error);
+    }
     if (err != 0) {
         cms_recipients_free(r);
         return err;

@@ -219,7 +219,10 @@ static int quorum_hash_decode(struct backup_header *h, struct slice in)
         (int64_t)n[P_REVISION], (int64_t)n[P_COMPACT_REVISION], (uint32_t)n[P_HASH]};
     bool is_valid =
         h->quorum_hash.revision > 0 && h->quorum_hash.compact_revision <= h->quorum_hash.revision;
-    return s.err != 0 ? s.err : is_valid ? 0 : ERR_CORRUPT;
+    if (s.err != 0) {
+        return s.err;
+    }
+    return is_valid ? 0 : ERR_CORRUPT;
 }
 
 static int header_decode(struct slice in, struct backup_header *h)
@@ -241,7 +244,10 @@ static int header_decode(struct slice in, struct backup_header *h)
             h->seal = s.bytes;
         }
     }
-    err = err != 0 ? err : s.err;
+    if (err != 0) {
+        return err;
+    }
+    err = s.err;
     if (err != 0) {
         return err;
     }

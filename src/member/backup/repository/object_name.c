@@ -13,7 +13,8 @@
 
 static struct tm time_parts(int64_t time_s)
 {
-    time_t t = (time_t)(time_s < 0 ? 0 : time_s > TIME_MAX_S ? TIME_MAX_S : time_s);
+    time_s = time_s < 0 ? 0 : time_s;
+    time_t t = (time_t)(time_s > TIME_MAX_S ? TIME_MAX_S : time_s);
     struct tm tm;
     ensure(gmtime_r(&t, &tm) != NULL);
     return tm;
@@ -155,9 +156,12 @@ static bool parse_number(const char **at, int digits, unsigned base, uint64_t *o
     uint64_t n = 0;
     for (int i = 0; i < digits; i++, (*at)++) {
         char c = **at;
-        unsigned v = c >= '0' && c <= '9'   ? (unsigned)(c - '0')
-                     : c >= 'a' && c <= 'f' ? (unsigned)(c - 'a') + 10
-                                            : base;
+        unsigned v = base;
+        if (c >= '0' && c <= '9') {
+            v = (unsigned)(c - '0');
+        } else if (c >= 'a' && c <= 'f') {
+            v = (unsigned)(c - 'a') + 10;
+        }
         if (v >= base || __builtin_mul_overflow(n, base, &n) || __builtin_add_overflow(n, v, &n)) {
             return false;
         }

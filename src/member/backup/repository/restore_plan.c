@@ -202,7 +202,10 @@ static const char *parse_digits(const char *at, int count, int64_t *out)
 
 static const char *parse_separator(const char *at, char c, bool is_short)
 {
-    return at == NULL || is_short ? at : *at == c ? at + 1 : NULL;
+    if (at == NULL || is_short) {
+        return at;
+    }
+    return *at == c ? at + 1 : NULL;
 }
 
 /* Parses "Z" or "+hh:mm" into seconds east of UTC. */
@@ -271,9 +274,13 @@ int backup_target_parse(const char *text, struct backup_target *out, struct buf 
 /* Compares in name order. Two base backups may have the same revision. */
 static bool is_before(const struct backup_base *a, const struct backup_base *b)
 {
-    return a->revision != b->revision ? a->revision < b->revision
-           : a->time_s != b->time_s   ? a->time_s < b->time_s
-                                      : a->random < b->random;
+    if (a->revision != b->revision) {
+        return a->revision < b->revision;
+    }
+    if (a->time_s != b->time_s) {
+        return a->time_s < b->time_s;
+    }
+    return a->random < b->random;
 }
 
 /* Users and roles have no revision, so a base backup at the target's revision must not be newer. */
@@ -447,9 +454,14 @@ int backup_plan_make(const struct backup_list *l, struct backup_target t, struct
     if (base == NULL) {
         return fail_before_start(l, t, error);
     }
-    int64_t wanted = t.kind == BACKUP_LATEST        ? highest_revision(l)
-                     : t.kind == BACKUP_TO_REVISION ? t.at
-                                                    : t.revision;
+    int64_t wanted;
+    if (t.kind == BACKUP_LATEST) {
+        wanted = highest_revision(l);
+    } else if (t.kind == BACKUP_TO_REVISION) {
+        wanted = t.at;
+    } else {
+        wanted = t.revision;
+    }
     struct backup_plan p = {.kind = t.kind,
                             .timeline = l->timeline,
                             .base = base->name,

@@ -349,11 +349,15 @@ int backup_seal_verify(const struct backup_trust *trust, const char *name, struc
     if (err == 0 && trust->requires_encryption && !is_encrypted) {
         err = reject(error, ERR_CORRUPT, "it is plaintext, but this backup is encrypted");
     }
-    err = err != 0 ? err : tag_authenticate(trust, tag, error);
-    if (err == 0) {
-        seal.is_encrypted = is_encrypted;
-        *out = seal;
+    if (err != 0) {
+        return err;
     }
+    err = tag_authenticate(trust, tag, error);
+    if (err != 0) {
+        return err;
+    }
+    seal.is_encrypted = is_encrypted;
+    *out = seal;
     return err;
 }
 

@@ -35,9 +35,10 @@ static int fingerprints_read(struct bolt_tx *tx, struct buf *out)
     uint8_t bytes[BACKEND_TOMBSTONE_BYTES];
     int64_t last;
     int err = schema_last_revision(tx, &last);
-    err = err != 0 ? err
-                   : bolt_bucket_open(tx, NULL, 0, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_KEY]),
-                                      &records);
+    if (err != 0) {
+        return err;
+    }
+    err = bolt_bucket_open(tx, NULL, 0, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_KEY]), &records);
     if (err != 0) {
         return err;
     }
@@ -65,7 +66,9 @@ int backup_fingerprints_save(struct env_disk *disk, const char *snapshot, const 
     err = fingerprints_read(tx, &content);
     bolt_close_readonly(tx);
     char *path = data_dir_path(data_dir, DATA_DIR_BACKUP_FINGERPRINTS);
-    err = err != 0 ? err : env_write_file(disk, path, buf_slice(&content), FILE_MODE);
+    if (err == 0) {
+        err = env_write_file(disk, path, buf_slice(&content), FILE_MODE);
+    }
     mem_free(path);
     buf_deinit(&content);
     return err;

@@ -299,9 +299,13 @@ static void neighbors_describe(const struct backup_time_search *s, const struct 
         buf_append_cstr(error, "this timeline has no recovery point");
         return;
     }
-    buf_append_cstr(error, before.revision == 0  ? "its first recovery point is "
-                           : after.revision == 0 ? "its newest recovery point by time is "
-                                                 : "the nearest recovery points are ");
+    const char *introduction = "the nearest recovery points are ";
+    if (before.revision == 0) {
+        introduction = "its first recovery point is ";
+    } else if (after.revision == 0) {
+        introduction = "its newest recovery point by time is ";
+    }
+    buf_append_cstr(error, introduction);
     if (before.revision != 0) {
         backup_point_describe(error, before.revision, before.time_s);
         buf_append_cstr(error, after.revision != 0 ? " and " : "");

@@ -144,7 +144,10 @@ int backup_origin_parse(struct slice in, struct backup_origin *out)
     if (err == 0 && is_in_range) {
         *out = o;
     }
-    return err != 0 ? err : is_in_range ? 0 : ERR_MALFORMED;
+    if (err != 0) {
+        return err;
+    }
+    return is_in_range ? 0 : ERR_MALFORMED;
 }
 
 int backup_about_parse(struct slice in, uint64_t *out_repo_id)
@@ -169,7 +172,10 @@ int backup_about_parse(struct slice in, uint64_t *out_repo_id)
     if (err == 0 && id != 0) {
         *out_repo_id = id;
     }
-    return err != 0 ? err : id != 0 ? 0 : ERR_MALFORMED;
+    if (err != 0) {
+        return err;
+    }
+    return id != 0 ? 0 : ERR_MALFORMED;
 }
 
 /* ---- member/origin ---- */
@@ -192,7 +198,9 @@ int backup_origin_load(struct env_disk *disk, const char *data_dir, struct backu
     struct buf text = BUF_INIT;
     char *path = data_dir_path(data_dir, DATA_DIR_ORIGIN);
     int err = env_read_file(disk, path, BACKUP_ORIGIN_BYTES_MAX, &text);
-    err = err != 0 ? err : backup_origin_parse(buf_slice(&text), out);
+    if (err == 0) {
+        err = backup_origin_parse(buf_slice(&text), out);
+    }
     buf_deinit(&text);
     mem_free(path);
     return err;

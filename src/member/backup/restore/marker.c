@@ -244,13 +244,18 @@ int restore_markers_lock(const struct restore_staging *dirs, struct env_file **o
     char *path = env_path_join(dirs->data_dir, LOCK_FILE);
     struct env_file *file = NULL;
     int err = env_mkdir_all(disk, dirs->data_dir, DIR_MODE);
-    err = err != 0
-              ? err
-              : disk->ops->open(disk, path, ENV_OPEN_WRITE | ENV_OPEN_CREATE, FILE_MODE, &file);
-    err = err != 0 ? err : file->ops->lock(file, ENV_LOCK_OFD);
+    if (err != 0) {
+        goto out;
+    }
+    err = disk->ops->open(disk, path, ENV_OPEN_WRITE | ENV_OPEN_CREATE, FILE_MODE, &file);
+    if (err != 0) {
+        goto out;
+    }
+    err = file->ops->lock(file, ENV_LOCK_OFD);
     if (err == 0 && file->ops->check_path != NULL && file->ops->check_path(file, path) != 0) {
         err = ERR_LOCKED; /* the previous holder has just removed this file */
     }
+out:
     if (err == ERR_LOCKED) {
         buf_append_cstr(error, "`cairnctl restore` or `rejoin` is already running on this machine. "
                                "Wait for it, or end it with Ctrl-C. In a pod, it outlives `kubectl "
@@ -285,11 +290,18 @@ int restore_markers_end(const struct restore_staging *dirs, uint64_t cluster_id,
     struct env_file *lock = NULL;
     struct restore_markers list;
     int err = restore_markers_lock(dirs, &lock, error);
-    err = err != 0 ? err : restore_markers_load(dirs, &list, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = restore_markers_load(dirs, &list, error);
     while (err == 0 && restore_markers_find(&list, cluster_id) != NULL) {
         remove_at(&list, 0);
     }
-    err = err != 0 ? err : restore_markers_save(dirs, &list, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = restore_markers_save(dirs, &list, error);
+out:
     restore_markers_unlock(dirs, &lock);
     return err;
 }

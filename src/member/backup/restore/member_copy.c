@@ -124,7 +124,10 @@ static int bytes_copy(struct member_copy *c, struct env_file *from, struct env_f
         return err;
     }
     int err = c->is_space_checked ? 0 : free_space_check(c, path);
-    return err != 0 ? err : env_file_copy(from, to, on_bytes, c);
+    if (err != 0) {
+        return err;
+    }
+    return env_file_copy(from, to, on_bytes, c);
 }
 
 static int file_copy(struct member_copy *c, const char *from_path, const char *to_path)
@@ -160,7 +163,9 @@ int offline_member_copy(struct env *env, const struct offline_member_dirs *from,
     char *to_snap = data_dir_path(to, DATA_DIR_SNAP);
     char *to_wal = data_dir_path(to, DATA_DIR_DEFAULT_WAL);
     int err = directory_add(&c, snap, to_snap);
-    err = err != 0 ? err : directory_add(&c, wal, to_wal);
+    if (err == 0) {
+        err = directory_add(&c, wal, to_wal);
+    }
     for (size_t i = 0; err == 0 && i < c.from.count; i++) {
         err = file_copy(&c, c.from.items[i], c.to.items[i]);
     }

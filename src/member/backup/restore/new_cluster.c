@@ -94,7 +94,9 @@ int restore_new_cluster_init(struct slice members, const char *point, const char
     for (size_t i = 0; err == 0 && i < own->urls.count; i++) {
         buf_printf(&out->urls, "%s%s", i > 0 ? "," : "", own->urls.items[i]);
     }
-    err = err != 0 ? err : initial_cluster_members(&ic, buf_cstr(&out->token), &ms, error);
+    if (err == 0) {
+        err = initial_cluster_members(&ic, buf_cstr(&out->token), &ms, error);
+    }
     out->cluster_id = err == 0 ? membership_cluster_id(&ms) : 0;
     membership_deinit(&ms);
     initial_cluster_deinit(&ic);

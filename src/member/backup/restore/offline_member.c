@@ -90,8 +90,15 @@ static int db_read(struct dir_reader *r, struct bolt_tx *tx, const char *path)
     int err = schema_boot_load(tx, boot);
     membership_deinit(&s->members);
     membership_init(&s->members);
-    err = err != 0 ? err : membership_load(&s->members, boot);
-    err = err != 0 ? err : schema_last_revision(tx, &s->revision);
+    if (err != 0) {
+        goto out;
+    }
+    err = membership_load(&s->members, boot);
+    if (err != 0) {
+        goto out;
+    }
+    err = schema_last_revision(tx, &s->revision);
+out:
     if (err == 0) {
         s->index = boot->consistent_index;
         /* Compaction may have removed the newest records. */
@@ -256,17 +263,30 @@ static int read_all(struct dir_reader *r)
     struct offline_member *s = r->out;
     struct env_disk *disk = r->dirs->disk;
     int err = check_data_dir(r);
-    err = err != 0 ? err : db_open_readonly(r, r->db_path, &s->lock);
-    err = err != 0 ? err : db_read(r, s->lock, r->db_path);
-    err = err != 0 ? err : snapshot_find(r);
+    if (err != 0) {
+        return err;
+    }
+    err = db_open_readonly(r, r->db_path, &s->lock);
+    if (err != 0) {
+        return err;
+    }
+    err = db_read(r, s->lock, r->db_path);
+    if (err != 0) {
+        return err;
+    }
+    err = snapshot_find(r);
     if (err == 0 && r->snap.index > s->index) {
         err = read_received_snapshot(r);
     }
-    err = err != 0 ? err : read_wal(r);
-    if (err == 0) {
-        /* on failure, last_write_ms stays unknown */
-        (void)disk->ops->list(disk, r->wal_dir, on_segment, r);
+    if (err != 0) {
+        return err;
     }
+    err = read_wal(r);
+    if (err != 0) {
+        return err;
+    }
+    /* on failure, last_write_ms stays unknown */
+    (void)disk->ops->list(disk, r->wal_dir, on_segment, r);
     if (err == 0 && s->last.index < s->index) {
         buf_printf(r->error,
                    "the database has applied entry %" PRIu64

@@ -84,13 +84,18 @@ static int read_cluster(struct restore *r)
     struct initial_cluster ic = {0};
     strv_split(&given, conf->initial_advertise_peer_urls, ',');
     int err = urls_check(&given, &urls, r->error);
-    err = err != 0 ? err : initial_cluster_parse(conf->initial_cluster, &ic, r->error);
-    err = err != 0
-              ? err
-              : initial_cluster_verify_bootstrap(&ic, conf->name, &urls, false, NULL, r->error);
-    err = err != 0
-              ? err
-              : initial_cluster_members(&ic, conf->initial_cluster_token, &r->members, r->error);
+    if (err != 0) {
+        goto out;
+    }
+    err = initial_cluster_parse(conf->initial_cluster, &ic, r->error);
+    if (err != 0) {
+        goto out;
+    }
+    err = initial_cluster_verify_bootstrap(&ic, conf->name, &urls, false, NULL, r->error);
+    if (err != 0) {
+        goto out;
+    }
+    err = initial_cluster_members(&ic, conf->initial_cluster_token, &r->members, r->error);
     for (size_t i = 0; err == 0 && i < r->members.count; i++) {
         if (strcmp(r->members.members[i].name, conf->name) == 0) {
             r->local_id = r->members.members[i].id;
@@ -99,6 +104,7 @@ static int read_cluster(struct restore *r)
     if (err == 0) {
         r->cluster_id = membership_cluster_id(&r->members);
     }
+out:
     initial_cluster_deinit(&ic);
     strv_deinit(&urls);
     strv_deinit(&given);
@@ -225,12 +231,22 @@ static int copy_db(struct restore *r)
 {
     struct copy c = {.r = r};
     int err = copy_open(&c);
-    err = err != 0 ? err : copy_bytes(&c);
-    err = err != 0 ? err : copy_check(&c);
-    if (err == 0) {
-        err = c.to->ops->sync(c.to);
-        err = err == 0 ? 0 : fail_os(r, err, "fsync", r->dir.tmp_db_path);
+    if (err != 0) {
+        goto out;
     }
+    err = copy_bytes(&c);
+    if (err != 0) {
+        goto out;
+    }
+    err = copy_check(&c);
+    if (err != 0) {
+        goto out;
+    }
+    err = c.to->ops->sync(c.to);
+    if (err != 0) {
+        err = fail_os(r, err, "fsync", r->dir.tmp_db_path);
+    }
+out:
     if (c.from != NULL) {
         c.from->ops->close(c.from);
     }
@@ -331,7 +347,9 @@ static int bump_revision(struct restore *r, struct bolt_tx *tx)
     log_info("marking revision compacted", LOG_I64("revision", bumped));
     size_t n = backend_rev_encode((struct backend_rev){.main = bumped}, key);
     err = schema_tx_put(tx, SCHEMA_KEY, slice_make(key, n), SLICE_NULL);
-    err = err != 0 ? err : schema_tx_put_scheduled_compact(tx, bumped);
+    if (err == 0) {
+        err = schema_tx_put_scheduled_compact(tx, bumped);
+    }
     return err == 0 ? 0 : fail_err(r, err, "cannot bump the revision");
 }
 
@@ -377,17 +395,25 @@ static int change_db(struct restore *r, struct bolt_tx *tx)
     }
     log_info("Trimming membership information from the backend...");
     err = schema_tx_clear_alarms(tx);
-    err = err != 0 ? err : schema_tx_create_buckets(tx);
+    if (err == 0) {
+        err = schema_tx_create_buckets(tx);
+    }
     if (err != 0) {
         return fail_err(r, err, "cannot remove the old alarms");
     }
     if (r->conf->bump_revision > 0) {
         err = bump_revision(r, tx);
     }
-    err = err != 0 ? err : put_members(r, tx);
-    if (err == 0) {
-        err = schema_tx_put_index(tx, r->members.count, TERM);
-        err = err == 0 ? 0 : fail_err(r, err, "cannot write the consistent index");
+    if (err != 0) {
+        return err;
+    }
+    err = put_members(r, tx);
+    if (err != 0) {
+        return err;
+    }
+    err = schema_tx_put_index(tx, r->members.count, TERM);
+    if (err != 0) {
+        err = fail_err(r, err, "cannot write the consistent index");
     }
     return err;
 }
@@ -437,6 +463,23 @@ static int save_snap(struct restore *r, const struct member_bootstrap *b)
     return err;
 }
 
+static int wal_fill(struct restore *r, struct wal *w, struct member_bootstrap *b)
+{
+    int err = wal_append(w, b->entries, b->count, &b->hard_state);
+    if (err != 0) {
+        return err;
+    }
+    err = wal_sync(w);
+    if (err != 0) {
+        return err;
+    }
+    err = save_snap(r, b);
+    if (err != 0) {
+        return err;
+    }
+    return wal_append_snapshot(w, &b->snapshot);
+}
+
 static int write_wal(struct restore *r)
 {
     struct buf cause = BUF_INIT;
@@ -456,12 +499,11 @@ static int write_wal(struct restore *r)
     err = wal_create(&opts, &metadata, &w);
     if (err == 0) {
         restore_target_dir_wal_created(&r->dir);
-        err = wal_append(w, b.entries, b.count, &b.hard_state);
-        err = err != 0 ? err : wal_sync(w);
-        err = err != 0 ? err : save_snap(r, &b);
-        err = err != 0 ? err : wal_append_snapshot(w, &b.snapshot);
+        err = wal_fill(r, w, &b);
         int closed = wal_close(w);
-        err = err != 0 ? err : closed;
+        if (err == 0) {
+            err = closed;
+        }
     }
     member_bootstrap_deinit(&b);
     if (err != 0) {
@@ -480,27 +522,49 @@ static void log_restore(const struct restore *r, const char *msg)
              LOG_U64("initial-memory-map-size", r->conf->map_size));
 }
 
+static int files_write(struct restore *r)
+{
+    int err = move_or_copy_db(r);
+    if (err != 0) {
+        return err;
+    }
+    err = write_db(r);
+    if (err != 0) {
+        return err;
+    }
+    err = write_wal(r);
+    if (err != 0) {
+        return err;
+    }
+    return restore_target_dir_finish(&r->dir, r->error);
+}
+
 int restore_snapshot(const struct restore_conf *conf, struct buf *error)
 {
     struct restore r = {.conf = conf, .error = error};
     restore_target_dir_init(&r.dir, conf);
     membership_init(&r.members);
     int err = read_cluster(&r);
-    err = err != 0 ? err : restore_target_dir_check(&r.dir, error);
-    err = err != 0 ? err : check_pin(&r);
-    if (err == 0) {
-        log_restore(&r, "restoring snapshot");
-        err = move_or_copy_db(&r);
-        err = err != 0 ? err : write_db(&r);
-        err = err != 0 ? err : write_wal(&r);
-        err = err != 0 ? err : restore_target_dir_finish(&r.dir, error);
-        if (err == 0) {
-            log_restore(&r, "restored snapshot");
-        } else {
-            /* so that the command can be run again */
-            restore_target_dir_rollback(&r.dir, TERM, r.members.count);
-        }
+    if (err != 0) {
+        goto out;
     }
+    err = restore_target_dir_check(&r.dir, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = check_pin(&r);
+    if (err != 0) {
+        goto out;
+    }
+    log_restore(&r, "restoring snapshot");
+    err = files_write(&r);
+    if (err == 0) {
+        log_restore(&r, "restored snapshot");
+    } else {
+        /* so that the command can be run again */
+        restore_target_dir_rollback(&r.dir, TERM, r.members.count);
+    }
+out:
     membership_deinit(&r.members);
     restore_target_dir_deinit(&r.dir);
     return err;

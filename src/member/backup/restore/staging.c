@@ -64,8 +64,15 @@ int restore_staging_read_plan(const struct restore_staging *b, struct buf *plan)
     struct env_stat st;
     paths_init(&p, b);
     int err = b->disk->ops->stat(b->disk, p.new_db, &st);
-    err = err == 0 && snap_is_placeholder(b->disk, p.new_db) ? ERR_NOT_FOUND : err;
-    err = err != 0 ? err : env_read_file(b->disk, p.plan, RESTORE_PLAN_BYTES_MAX, plan);
+    if (err != 0) {
+        goto out;
+    }
+    if (snap_is_placeholder(b->disk, p.new_db)) {
+        err = ERR_NOT_FOUND;
+        goto out;
+    }
+    err = env_read_file(b->disk, p.plan, RESTORE_PLAN_BYTES_MAX, plan);
+out:
     paths_deinit(&p);
     return err == ERR_NOT_DIR ? ERR_NOT_FOUND : err;
 }
@@ -139,9 +146,15 @@ int restore_staging_clear(const struct restore_staging *b, struct buf *error)
         if (err == 0) {
             /* Remove the plan durably first (I1). */
             err = env_remove_all(disk, p.plan);
-            err = err == 0 ? disk->ops->sync_dir(disk, p.top) : err;
-            err = err == 0 ? env_remove_all(disk, p.top) : err;
-            err = err == 0 ? 0 : fail(b, error, err, "remove", p.top);
+            if (err == 0) {
+                err = disk->ops->sync_dir(disk, p.top);
+            }
+            if (err == 0) {
+                err = env_remove_all(disk, p.top);
+            }
+            if (err != 0) {
+                err = fail(b, error, err, "remove", p.top);
+            }
         } else if (err == ERR_EXISTS) {
             buf_printf(error, " in %s, the staging directory for restores. Move it elsewhere",
                        p.top);
@@ -248,7 +261,9 @@ static int file_copy(struct env_disk *disk, const char *from, const char *to)
                           FILE_MODE, &out);
     if (err == 0) {
         err = env_file_copy(in, out, NULL, NULL);
-        err = err == 0 ? out->ops->sync(out) : err;
+        if (err == 0) {
+            err = out->ops->sync(out);
+        }
         out->ops->close(out);
     }
     in->ops->close(in);
@@ -264,8 +279,15 @@ int restore_wal_copy(struct env_disk *disk, const char *from_dir, const char *to
     char *to = env_path_join(to_dir, name);
     char *tmp = env_path_join(to_dir, buf_cstr(&tmp_name));
     int err = file_copy(disk, from, tmp);
-    err = err == 0 ? disk->ops->rename(disk, tmp, to) : err;
-    err = err == 0 ? disk->ops->sync_dir(disk, to_dir) : err;
+    if (err != 0) {
+        goto out;
+    }
+    err = disk->ops->rename(disk, tmp, to);
+    if (err != 0) {
+        goto out;
+    }
+    err = disk->ops->sync_dir(disk, to_dir);
+out:
     mem_free(from);
     mem_free(to);
     mem_free(tmp);
@@ -289,14 +311,26 @@ static int wal_move(const struct restore_staging *b, const struct paths *p, stru
         return ERR_EXISTS;
     }
     int err = env_mkdir_all(b->disk, b->wal_dir, DIR_MODE);
-    err = err == 0 ? env_list_names(b->disk, p->new_wal, &names) : err;
+    if (err == 0) {
+        err = env_list_names(b->disk, p->new_wal, &names);
+    }
     for (size_t i = 0; err == 0 && i < names.count; i++) {
         err = restore_wal_copy(b->disk, p->new_wal, b->wal_dir, names.items[i]);
     }
     strv_deinit(&names);
-    err = err == 0 ? env_sync_parent(b->disk, b->wal_dir) : err;
-    err = err == 0 ? env_remove_all(b->disk, p->new_wal) : err;
-    err = err == 0 ? b->disk->ops->sync_dir(b->disk, p->new_member) : err;
+    if (err != 0) {
+        goto out;
+    }
+    err = env_sync_parent(b->disk, b->wal_dir);
+    if (err != 0) {
+        goto out;
+    }
+    err = env_remove_all(b->disk, p->new_wal);
+    if (err != 0) {
+        goto out;
+    }
+    err = b->disk->ops->sync_dir(b->disk, p->new_member);
+out:
     return err == 0 ? 0 : fail(b, error, err, "write the WAL to", b->wal_dir);
 }
 
@@ -306,15 +340,26 @@ int restore_staging_install(const struct restore_staging *b, struct buf *error)
     struct env_disk *disk = b->disk;
     paths_init(&p, b);
     int err = wal_move(b, &p, error);
-    err = err != 0 ? err : remove_empty_member_dir(b, p.member, error);
+    if (err == 0) {
+        err = remove_empty_member_dir(b, p.member, error);
+    }
     if (err == 0) {
         err = disk->ops->rename(disk, p.new_member, p.member);
-        err = err == 0 ? disk->ops->sync_dir(disk, p.staged) : err;
-        err = err == 0 ? env_sync_parent(disk, p.member) : err;
-        err = err == 0 ? 0 : fail(b, error, err, "move the restored data to", p.member);
+        if (err == 0) {
+            err = disk->ops->sync_dir(disk, p.staged);
+        }
+        if (err == 0) {
+            err = env_sync_parent(disk, p.member);
+        }
+        if (err != 0) {
+            err = fail(b, error, err, "move the restored data to", p.member);
+        }
     }
     paths_deinit(&p);
-    return err == 0 ? restore_staging_clear(b, error) : err;
+    if (err != 0) {
+        return err;
+    }
+    return restore_staging_clear(b, error);
 }
 
 /* The old WAL moves from --wal-dir to the data directory, which makes room for the new one. */

@@ -207,11 +207,19 @@ static int tmp_tree_create(struct env_disk *disk, const struct tmp_tree *a)
         char *dir = env_path_dir(a->db_path);
         /* fails if it exists, because it is then not ours */
         err = disk->ops->mkdir(disk, a->tmp, DIR_MODE);
-        err = err == 0 ? env_mkdir_all(disk, dir, DIR_MODE) : err;
+        if (err == 0) {
+            err = env_mkdir_all(disk, dir, DIR_MODE);
+        }
         mem_free(dir);
     }
-    err = err == 0 ? snap_create_placeholder(disk, a->db_path) : err;
-    return err == 0 ? env_sync_parent(disk, a->db_path) : err;
+    if (err != 0) {
+        return err;
+    }
+    err = snap_create_placeholder(disk, a->db_path);
+    if (err != 0) {
+        return err;
+    }
+    return env_sync_parent(disk, a->db_path);
 }
 
 int restore_target_dir_reserve(struct restore_target_dir *p, struct buf *error)
@@ -222,7 +230,9 @@ int restore_target_dir_reserve(struct restore_target_dir *p, struct buf *error)
     p->created_len = missing_len(disk, p->db_path);
     tmp_tree_init(&a, p);
     int err = tmp_tree_create(disk, &a);
-    err = err == 0 ? disk->ops->rename(disk, a.tmp, a.top) : err;
+    if (err == 0) {
+        err = disk->ops->rename(disk, a.tmp, a.top);
+    }
     if (err != 0) {
         err = restore_target_dir_fail(p, error, err, "create", a.db_path);
         tmp_tree_remove(disk, &a);

@@ -241,10 +241,13 @@ static enum backup_cause_id missing_reason_of(const struct net_response *a)
     if (a->status != 403 && a->status != 404) {
         return BACKUP_CAUSE_NO_RESPONSE;
     }
-    return a->status == 403 ? BACKUP_CAUSE_STATUS_DENIED
-           : slice_has_prefix(a->body, SLICE_LIT(ELECTION_NOT_CONFIGURED))
-               ? BACKUP_CAUSE_NOT_CONFIGURED
-               : BACKUP_CAUSE_NOT_SUPPORTED;
+    if (a->status == 403) {
+        return BACKUP_CAUSE_STATUS_DENIED;
+    }
+    if (slice_has_prefix(a->body, SLICE_LIT(ELECTION_NOT_CONFIGURED))) {
+        return BACKUP_CAUSE_NOT_CONFIGURED;
+    }
+    return BACKUP_CAUSE_NOT_SUPPORTED;
 }
 
 static void count_miss(struct election_peer *p)

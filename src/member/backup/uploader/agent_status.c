@@ -92,10 +92,13 @@ static void own_report(const struct backup_agent *b, struct backup_report *r)
         add_uploader_problems(b, &st, r);
     } else if (r->state.is_failing && !b->monitor.probe.is_failing) {
         /* It passes the access check, but has just handed over because its uploads failed. */
-        backup_report_add(r, BACKUP_CAUSE_NO_ACCESS,
-                          slice_cstr(st.log_error[0] != '\0'    ? st.log_error
-                                     : st.base_error[0] != '\0' ? st.base_error
-                                                                : "its uploads have stalled"));
+        const char *reason = "its uploads have stalled";
+        if (st.log_error[0] != '\0') {
+            reason = st.log_error;
+        } else if (st.base_error[0] != '\0') {
+            reason = st.base_error;
+        }
+        backup_report_add(r, BACKUP_CAUSE_NO_ACCESS, slice_cstr(reason));
     }
     if (b->monitor.probe.is_failing) {
         backup_report_add(r, BACKUP_CAUSE_NO_ACCESS, slice_cstr(b->monitor.probe.error));

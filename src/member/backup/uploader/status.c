@@ -115,10 +115,16 @@ static unsigned observer_rank(const struct backup_status *s, const struct backup
     if (!observes_uploader(s, r) || r->observed.revision == 0) {
         return r == s->uploader ? 1 : 0;
     }
-    return !r->observed.is_confirmed || s->uploader == NULL ? 2
-           : is_witness                                     ? 5
-           : r == s->uploader                               ? 4
-                                                            : 3;
+    if (!r->observed.is_confirmed || s->uploader == NULL) {
+        return 2;
+    }
+    if (is_witness) {
+        return 5;
+    }
+    if (r == s->uploader) {
+        return 4;
+    }
+    return 3;
 }
 
 static const struct backup_report *find_observer(const struct backup_status *s)
@@ -126,9 +132,14 @@ static const struct backup_report *find_observer(const struct backup_status *s)
     const struct backup_report *best = s->reports;
     for (const struct backup_report *r = s->reports; r < s->reports + s->report_count; r++) {
         const struct backup_observation *a = &r->observed, *b = &best->observed;
-        bool is_newer = a->timeline != b->timeline   ? a->timeline > b->timeline
-                        : a->revision != b->revision ? a->revision > b->revision
-                                                     : a->lag_ms < b->lag_ms;
+        bool is_newer;
+        if (a->timeline != b->timeline) {
+            is_newer = a->timeline > b->timeline;
+        } else if (a->revision != b->revision) {
+            is_newer = a->revision > b->revision;
+        } else {
+            is_newer = a->lag_ms < b->lag_ms;
+        }
         if (observer_rank(s, r) > observer_rank(s, best) ||
             (observer_rank(s, r) == observer_rank(s, best) && is_newer)) {
             best = r;
@@ -238,9 +249,14 @@ static void append_detail(const struct backup_finding *f, struct buf *out)
 {
     const struct backup_report *r = f->member;
     bool is_lag = f->id == BACKUP_CAUSE_LOG_LATE || f->id == BACKUP_CAUSE_LOG_STOPPED;
-    struct slice detail = f->id == BACKUP_CAUSE_OTHER_REPOSITORY ? r->url
-                          : is_lag                               ? r->observed.error
-                                                                 : r->details[f->id];
+    struct slice detail;
+    if (f->id == BACKUP_CAUSE_OTHER_REPOSITORY) {
+        detail = r->url;
+    } else if (is_lag) {
+        detail = r->observed.error;
+    } else {
+        detail = r->details[f->id];
+    }
     if (detail.len > 0) {
         buf_append_cstr(out, ": ");
         append_printable(out, detail);

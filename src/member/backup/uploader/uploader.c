@@ -118,9 +118,13 @@ void uploader_call_prepare(struct backup_uploader *s, void (*on_done)(struct obj
     s->call_kind = UPLOADER_CALL_OTHER;
     s->call.on_done = on_done;
     s->call.arg = s;
-    s->call.timeout_ms = s->is_stopping              ? UPLOADER_STOP_TIMEOUT_MS
-                         : ms < LIMIT_OBJECT_CALL_MS ? ms
-                                                     : LIMIT_OBJECT_CALL_MS;
+    if (s->is_stopping) {
+        s->call.timeout_ms = UPLOADER_STOP_TIMEOUT_MS;
+    } else if (ms < LIMIT_OBJECT_CALL_MS) {
+        s->call.timeout_ms = ms;
+    } else {
+        s->call.timeout_ms = LIMIT_OBJECT_CALL_MS;
+    }
 }
 
 void uploader_origin_get(struct backup_uploader *s, void (*on_done)(struct objstore_call *c))
@@ -316,8 +320,9 @@ static void segment_run(struct env_job *job)
     struct backup_uploader *s = container_of(job, struct backup_uploader, job);
     assert_thread(THREAD_WORKER);
     s->job_err = backup_segment_write(&s->segment);
-    s->job_err =
-        s->job_err != 0 ? s->job_err : cms_encrypt(s->options.recipients, &s->segment.object);
+    if (s->job_err == 0) {
+        s->job_err = cms_encrypt(s->options.recipients, &s->segment.object);
+    }
     if (s->job_err == 0) {
         char name[BACKUP_NAME_BYTES];
         backup_segment_name(&s->timeline, &s->segment.name, name);
@@ -688,7 +693,10 @@ static uint64_t failing_for_ms(const struct backup_uploader *s)
         s->call_end_ms + UPLOADER_IDLE_INTERVALS * s->options.interval_ms + UPLOADER_STALL_MS;
     bool is_overdue =
         s->state == UPLOADER_ACTIVE && (!s->is_busy || s->is_in_job) && s->tick_ms > due_ms;
-    return s->failing_ms != 0 ? now - s->failing_ms : is_overdue ? now - due_ms : 0;
+    if (s->failing_ms != 0) {
+        return now - s->failing_ms;
+    }
+    return is_overdue ? now - due_ms : 0;
 }
 
 void backup_uploader_stats(const struct backup_uploader *s, struct backup_uploader_stats *out)

@@ -335,7 +335,9 @@ static void piece_run(struct env_job *job)
     assert_thread(THREAD_WORKER);
     ensure(s->base.is_open && !s->base.is_copying && s->base.piece == NULL);
     s->job_err = backup_base_writer_next(&s->base.writer, &s->base.piece);
-    s->job_err = s->job_err != 0 ? s->job_err : cms_encrypt(s->options.recipients, &s->base.piece);
+    if (s->job_err == 0) {
+        s->job_err = cms_encrypt(s->options.recipients, &s->base.piece);
+    }
     if (s->job_err == 0) {
         struct backup_seal *seal = &s->base.seal;
         char name[BACKUP_NAME_BYTES];
