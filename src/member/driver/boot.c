@@ -185,7 +185,7 @@ static int catch_up_database(struct boot *b)
     /* The message for a missing file is etcd's, because scripts match it. */
     return boot_fail(b, err == 0 || err == ERR_NOT_FOUND ? ERR_DATABASE : map_database_error(err),
                      "database file (%s/db index %llu) does not match with snapshot (index %llu): "
-                     "%s; " DB_GENERATION_RECOVERY_HINT,
+                     "%s",
                      d->snap_dir, (unsigned long long)db_index, (unsigned long long)b->snap.index,
                      err == ERR_NOT_FOUND ? "failed to find database snapshot file (snap: snapshot "
                                             "file doesn't exist)"

@@ -9,6 +9,7 @@
 #include "driver/resync_marker.h"
 #include "env/data_dir.h"
 #include "startup/internal.h"
+#include "state_machine/db_generation.h"
 
 struct outcome {
     struct startup *st;
@@ -41,17 +42,6 @@ static void log_outcome(const struct startup *st, struct outcome *o)
     mem_free(kept);
 }
 
-/* An error text ends with advice for the operator, after the last "; ". Returns the length without
- * it. */
-static size_t length_without_advice(const char *text)
-{
-    const char *last = NULL;
-    for (const char *at = text; (at = strstr(at, "; ")) != NULL; at++) {
-        last = at;
-    }
-    return last != NULL ? (size_t)(last - text) : strlen(text);
-}
-
 static const char *reason_of(struct startup *st)
 {
     if (st->facts.database == STARTUP_DATABASE_UNUSABLE) {
@@ -70,7 +60,7 @@ void startup_resync(struct startup *st)
     o.err = node_resync_start(st->options.config, on_ended, &o, &o.error);
     if (o.err == 0) {
         log_error("the database is corrupt or missing; requesting a copy from the other members",
-                  LOG_SLICE("corruption", slice_make(reason, length_without_advice(reason))));
+                  LOG_STR("corruption", reason));
         if (st->options.on_status != NULL) {
             st->options.on_status(st->options.arg,
                                   "repairing the corrupt database from another member");
@@ -88,30 +78,22 @@ void startup_resync(struct startup *st)
     st->result->resync_err = o.err;
 }
 
-/* Inserts the less drastic advice `first` before the error's own advice. */
-static void prepend_advice(struct buf *error, const char *first)
-{
-    char *old = mem_strdup(buf_cstr(error));
-    size_t len = length_without_advice(old);
-    if (old[len] != 0) {
-        error->len = len;
-        buf_printf(error, "; %s; otherwise,%s", first, old + len + 1);
-    }
-    mem_free(old);
-}
-
 void startup_resync_advise(struct startup *st)
 {
     bool could_help = !st->member->force_new_cluster && st->facts.state != STARTUP_DATABASE_ONLY;
-    if (could_help && !st->options.repairs) {
-        prepend_advice(&st->failure, "remove --repair=false to fetch a copy from another member");
-    } else if (st->result->resync_err == ERR_TIMED_OUT) {
-        prepend_advice(&st->failure, "start this member again when the other members are running "
-                                     "(see the previous log line)");
-    } else if (st->result->resync_err == ERR_LOCKED) {
+    if (st->result->resync_err == ERR_LOCKED) {
         buf_clear(&st->failure);
         error_facts_set(CAUSE_DIRECTORY_LOCKED, "");
         buf_printf(&st->failure, "the data directory %s is in use: another process is repairing it",
                    st->member->data_dir);
+        return;
     }
+    const char *first = "";
+    if (could_help && !st->options.repairs) {
+        first = "remove --repair=false to fetch a copy from another member; otherwise, ";
+    } else if (st->result->resync_err == ERR_TIMED_OUT) {
+        first = "start this member again when the other members are running "
+                "(see the previous log line); otherwise, ";
+    }
+    buf_printf(&st->failure, "; %skeep the file, and " DB_GENERATION_RECOVERY_HINT, first);
 }

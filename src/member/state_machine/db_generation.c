@@ -75,17 +75,15 @@ static int open_backend(struct db_generation *e, struct buf *error)
     } else if (err == ERR_NO_SPACE) {
         err = error_append(error, err, "cannot write to the database %s: %s", path, err_text(err));
     } else if (err != 0) {
-        err = error_append(
-            error, err,
-            "cannot open the database %s: %s: %s; keep the file, and " DB_GENERATION_RECOVERY_HINT,
-            path, err_text(err), buf_cstr(&cause));
+        err = error_append(error, err, "cannot open the database %s: %s: %s", path, err_text(err),
+                           buf_cstr(&cause));
     }
     buf_deinit(&cause);
     if (err == 0 && backend_has_record_mismatch(e->backend)) {
         err = error_append(
             error, ERR_CORRUPT,
             "cannot open the database %s: its records do not match the checksum of its last "
-            "commit; keep the file, and " DB_GENERATION_RECOVERY_HINT,
+            "commit",
             path);
     }
     if (err != 0) {
@@ -109,10 +107,8 @@ static int report_corrupt_bucket(const struct db_generation *e, struct buf *erro
     struct buf cause = BUF_INIT;
     error_facts_set(CAUSE_DATABASE_UNUSABLE, "");
     backend_error(e->backend, &cause);
-    buf_printf(error,
-               "the database %s/db has a corrupt bucket %s: %s%s%s; keep the file, "
-               "and " DB_GENERATION_RECOVERY_HINT,
-               e->options->dir, what, err_text(err), cause.len > 0 ? ": " : "", buf_cstr(&cause));
+    buf_printf(error, "the database %s/db has a corrupt bucket %s: %s%s%s", e->options->dir, what,
+               err_text(err), cause.len > 0 ? ": " : "", buf_cstr(&cause));
     buf_deinit(&cause);
     return err;
 }

@@ -107,7 +107,7 @@ struct cli_app {
     /* Terminated by a NULL `typed`. If set, a usage error prints a short hint instead of the full
      * usage text. NULL behaves like etcd's tools. */
     const struct cli_suggestion *suggestions;
-    /* Columns at which help wraps (cli_wrap_width). 0 selects etcd's layout, which does not wrap
+    /* Columns at which help wraps (wrap_width). 0 selects etcd's layout, which does not wrap
      * and has few examples. */
     size_t help_width;
     bool is_etcd;              /* started under etcd's name (compat_mode.h) */

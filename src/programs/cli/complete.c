@@ -226,7 +226,7 @@ static void man_example(const struct cli_app *app, const char *example, struct b
     enum { WIDTH = 70 }; /* fits 80 columns after man's indentation */
     struct buf expanded = BUF_INIT, wrapped = BUF_INIT;
     cli_expand(app, &expanded, example);
-    cli_wrap_example(&wrapped, buf_cstr(&expanded), WIDTH);
+    wrap_example(&wrapped, buf_cstr(&expanded), WIDTH);
     buf_append_cstr(out, ".PP\nExamples:\n.nf\n");
     append_roff(app, out, buf_cstr(&wrapped));
     buf_append_cstr(out, "\n.fi\n");

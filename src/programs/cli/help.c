@@ -28,7 +28,7 @@ static void append_words(const struct cli_app *app, const char *text, size_t ind
     }
     struct buf expanded = BUF_INIT;
     cli_expand(app, &expanded, text);
-    cli_wrap_words(out, buf_cstr(&expanded), indent, app->help_width);
+    wrap_words(out, buf_cstr(&expanded), indent, app->help_width);
     buf_deinit(&expanded);
 }
 
@@ -234,7 +234,7 @@ void cli_usage(const struct cli_ctx *ctx, struct buf *out)
     }
     if (cmd->example != NULL && (app->help_width != 0 || cmd->is_etcd_example)) {
         buf_append_cstr(out, "\n\nExamples:\n");
-        append_lines(app, cmd->example, cli_wrap_example, out);
+        append_lines(app, cmd->example, wrap_example, out);
     }
     if (cmd->subs != NULL && ctx->depth == 1 && app->groups != NULL) {
         for (const struct cli_group *g = app->groups; g->id != NULL; g++) {
@@ -284,7 +284,7 @@ void cli_help(const struct cli_ctx *ctx, struct buf *out)
         buf_deinit(&sentence);
     }
     if (!ctx->app->is_help_usage_only) {
-        append_lines(ctx->app, cmd->detail != NULL ? cmd->detail : cmd->brief, cli_wrap_text, out);
+        append_lines(ctx->app, cmd->detail != NULL ? cmd->detail : cmd->brief, wrap_text, out);
         buf_append_cstr(out, "\n\n");
     }
     cli_usage(ctx, out);

@@ -13,7 +13,7 @@ struct style {
     bool is_shell;      /* break with a backslash, and keep quoted strings whole */
 };
 
-size_t cli_wrap_width(unsigned terminal_columns, const char *columns_variable)
+size_t wrap_width(unsigned terminal_columns, const char *columns_variable)
 {
     long width = (long)terminal_columns;
     if (width == 0 && columns_variable != NULL) {
@@ -77,7 +77,7 @@ static void fill(struct buf *out, const char *at, const char *end, const struct 
     }
 }
 
-void cli_wrap_words(struct buf *out, const char *text, size_t indent, size_t width)
+void wrap_words(struct buf *out, const char *text, size_t indent, size_t width)
 {
     fill(out, text, text + strlen(text), &(struct style){width, indent, "", false});
 }
@@ -90,7 +90,7 @@ static const char *after_term(const char *line, const char *end)
     return gap != NULL && gap < end ? skip_spaces(gap, end) : first;
 }
 
-void cli_wrap_text(struct buf *out, const char *text, size_t width)
+void wrap_text(struct buf *out, const char *text, size_t width)
 {
     while (*text != '\0') {
         const char *end = text + strcspn(text, "\n");
@@ -109,7 +109,7 @@ void cli_wrap_text(struct buf *out, const char *text, size_t width)
     }
 }
 
-void cli_wrap_example(struct buf *out, const char *text, size_t width)
+void wrap_example(struct buf *out, const char *text, size_t width)
 {
     const struct style comment = {width, 2, "# ", false};
     const struct style command = {width, 4, "", true};

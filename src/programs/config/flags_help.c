@@ -62,7 +62,7 @@ static void append_paragraph(struct buf *out, const char *text, size_t indent, s
     if (width == 0) {
         buf_append_cstr(out, text);
     } else {
-        cli_wrap_words(out, text, indent, width);
+        wrap_words(out, text, indent, width);
     }
     buf_append_byte(out, '\n');
 }
@@ -76,7 +76,7 @@ void flags_usage(struct buf *out, bool is_etcd, size_t width)
     }
     if (!is_etcd) {
         buf_append_cstr(out, "\nExamples:\n");
-        cli_wrap_example(out, examples, width == 0 ? CLI_WIDTH_MAX : width);
+        wrap_example(out, examples, width == 0 ? CLI_WIDTH_MAX : width);
         buf_append_cstr(out, "\n\nEnvironment:\n");
         append_paragraph(out, variables, 2, width);
     }

@@ -77,5 +77,7 @@ int ctl_run_backup_get(struct cli_ctx *ctx);
 int ctl_run_backup_check(struct cli_ctx *ctx);
 /* Runs `backup serve`. */
 int ctl_run_backup_serve(struct cli_ctx *ctx);
+/* Runs `backup log --diff` after ctl_backup_prepare, and returns the exit status. */
+MUST_USE int ctl_backup_diff(struct ctl *c);
 
 #endif

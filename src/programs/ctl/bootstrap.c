@@ -59,7 +59,7 @@ static void result_print(struct bootstrap *b, const Etcdserverpb__MemberListResp
 static bool has_entry(struct ctl *c, const Etcdserverpb__MemberListResponse *list,
                       const struct join_entry *e)
 {
-    const char *url = ctl_pki_path(c, "https://%s:%u", e->host, e->peer_port);
+    const char *url = ctl_format(c, "https://%s:%u", e->host, e->peer_port);
     for (size_t i = 0; i < list->n_members; i++) {
         const Etcdserverpb__Member *m = list->members[i];
         if (m->n_peerurls > 0 && strcmp(m->peerurls[0], url) == 0 &&

@@ -15,12 +15,13 @@
 #include "base/gocompat.h"
 #include "ctl/config_file.h"
 #include "ctl/ctl.h"
-#include "ctl/pki_cmd.h"
 #include "ctl/service.h"
 #include "membership/join_list.h"
 #include "os/os.h"
 #include "os/user_file.h"
 #include "ctl/settings.h"
+#include "tls/pki.h"
+#include "tls/texts.h"
 
 #define VARIABLE "CAIRNCTL_CONFIG"
 
@@ -307,9 +308,43 @@ static void member_endpoints(struct ctl *c, struct slice settings, const struct 
     out->endpoints = arena_alloc(&c->cli->arena, list->count * sizeof(*out->endpoints));
     for (const struct join_entry *e = list->items; e < list->items + list->count; e++) {
         out->endpoints[out->endpoint_count++] =
-            slice_cstr(port != NULL ? ctl_pki_path(c, "https://%s%s", e->host, port)
-                                    : ctl_pki_path(c, "https://%s:%u", e->host, e->client_port));
+            slice_cstr(port != NULL ? ctl_format(c, "https://%s%s", e->host, port)
+                                    : ctl_format(c, "https://%s:%u", e->host, e->client_port));
     }
+}
+
+int ctl_act_as_root(struct ctl *c, const char *dir)
+{
+    const struct pki_request r = {.role = PKI_CLIENT,
+                                  .name = "root",
+                                  .now_s = ctl_now_s(c),
+                                  .validity_s = CTL_ADMIN_VALIDITY_S};
+    const struct tls_config conf = {
+        .side = TLS_CLIENT, .cert_file = "(temporary)", .key_file = "(temporary)", .ca_file = dir};
+    struct pki_ca *ca = NULL;
+    struct pki_pair pair = {0};
+    struct buf cas = BUF_INIT;
+    int err = pki_ca_read(c->env->disk, dir, PKI_CLIENT_CA, &ca, &c->fail.text);
+    if (err != 0) {
+        goto out;
+    }
+    err = pki_issue(ca, &r, &pair, &c->fail.text);
+    if (err != 0) {
+        goto out;
+    }
+    buf_append_slice(&cas, pki_ca_bundle(ca));
+    err = tls_context_create_from(c->env, &conf, &(struct tls_texts){&pair.cert, &pair.key, &cas},
+                                  &c->tls.context, &c->fail.text);
+    if (err != 0) {
+        goto out;
+    }
+    net_tls_profile_init(&c->tls.profile, c->tls.context);
+    c->tls.profile.alpn = "h2";
+out:
+    pki_pair_deinit(&pair);
+    pki_ca_destroy(ca);
+    buf_deinit(&cas);
+    return ctl_status_of(c, err);
 }
 
 /* root can read the member's CA key anyway, so the certificate grants it nothing new. */
@@ -326,7 +361,7 @@ static int use_member(struct ctl *c)
                         &error) == 0) {
         member_endpoints(c, buf_slice(&text), &list, &config);
         join_list_deinit(&list);
-        config.cacert = ctl_pki_path(c, "%s/ca.crt", dir);
+        config.cacert = ctl_format(c, "%s/ca.crt", dir);
         rc = use_file(c, MEMBER_SETTINGS_FILE, &config);
     } else if (error.len > 0) {
         buf_printf(&c->config_note,
@@ -335,7 +370,7 @@ static int use_member(struct ctl *c)
     }
     if (rc == 0 && config.cacert != NULL && are_endpoints_listed(c, &config) &&
         !is_identity_given(c) && !is_given(c, "password")) {
-        rc = ctl_pki_act_as_root(c, dir);
+        rc = ctl_act_as_root(c, dir);
     }
     buf_wipe(&text);
     buf_deinit(&error);

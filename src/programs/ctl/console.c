@@ -22,7 +22,6 @@
 #include "ctl/console_assets.h"
 #include "ctl/decode.h"
 #include "ctl/doctor_collect.h"
-#include "ctl/pki_cmd.h"
 #include "httpapi/json_in.h"
 #include "httpapi/json_out.h"
 #include "net/server.h"
@@ -362,7 +361,7 @@ static int serve(struct console *s, struct net_server *server)
 {
     struct ctl *c = s->c;
     struct net_listener *listener;
-    const char *address = ctl_pki_path(c, "127.0.0.1:%u", (unsigned)cli_number(c->cli, "port"));
+    const char *address = ctl_format(c, "127.0.0.1:%u", (unsigned)cli_number(c->cli, "port"));
     const struct net_http_handler handler = {.prefix = "/",
                                              .buffers_body = true,
                                              .on_request = on_request,

@@ -495,3 +495,26 @@ int ctl_print_status(struct ctl *c, int err)
     print_unsupported(&c->printer, &c->fail.text);
     return CLI_RC_BAD_FEATURE;
 }
+
+const char *ctl_format(struct ctl *c, const char *fmt, ...)
+{
+    struct buf text = BUF_INIT;
+    va_list ap;
+    va_start(ap, fmt);
+    buf_vprintf(&text, fmt, ap);
+    va_end(ap);
+    const char *result = ctl_cstr(c, buf_slice(&text));
+    buf_deinit(&text);
+    return result;
+}
+
+int ctl_status_of(struct ctl *c, int err)
+{
+    c->fail.rc = err == 0 ? 0 : CLI_RC_ERROR;
+    return c->fail.rc;
+}
+
+int64_t ctl_now_s(struct ctl *c)
+{
+    return c->env->clock->ops->wall_ns(c->env->clock) / 1000000000;
+}

@@ -23,7 +23,10 @@
 #include "cli/print.h"
 #include "wire/pb.h"
 
-enum { CTL_STDIN_MAX = 1 << 30 };
+enum {
+    CTL_STDIN_MAX = 1 << 30,
+    CTL_ADMIN_VALIDITY_S = 365 * 24 * 3600, /* of a certificate for the user root */
+};
 
 /* Endpoints and credentials of one cluster: the command's own, or the destination of
  * make-mirror. */
@@ -89,6 +92,8 @@ MUST_USE int ctl_apply_config(struct ctl *c);
 /* Applies only the file's backup authentication key, for a backup command that may need no
  * cluster. */
 MUST_USE int ctl_apply_config_backup_key(struct ctl *c);
+/* Makes later TLS connections use a certificate for root, which the client CA in `dir` signs. Its key exists only in this process. */
+MUST_USE int ctl_act_as_root(struct ctl *c, const char *dir);
 /* Sets c->endpoints. Part of ctl_load_settings. */
 MUST_USE int ctl_discover(struct ctl *c);
 /* Creates a client for these endpoints and logs in if a user is given. The settings must be loaded.
@@ -158,6 +163,12 @@ void ctl_sleep(struct ctl *c, uint64_t ms);
 void ctl_flush(struct ctl *c);
 /* Returns a NUL-terminated copy in the CLI's arena. */
 char *ctl_cstr(struct ctl *c, struct slice s);
+/* Returns text formatted as by printf, in the CLI's arena. */
+PRINTF_LIKE(2, 3) const char *ctl_format(struct ctl *c, const char *fmt, ...);
+/* Converts the result of a function whose `error` was &c->fail.text to an exit status. */
+MUST_USE int ctl_status_of(struct ctl *c, int err);
+/* Returns the wall clock in Unix seconds. */
+int64_t ctl_now_s(struct ctl *c);
 /* Fails with exit status 128 and `text` unless the command has exactly `n` arguments. */
 MUST_USE int ctl_require_args(struct ctl *c, size_t n, const char *text);
 

@@ -17,7 +17,7 @@ MUST_USE int ctl_print_decoded(struct ctl *c, const struct wire_range_resp *resp
  * whose `data` is NULL does not exist. */
 void ctl_diff_values(struct slice before, struct slice after, struct kube_shown shown,
                      struct buf *out);
-/* Runs `backup log --diff` after ctl_backup_prepare, and returns the exit status. */
-MUST_USE int ctl_backup_diff(struct ctl *c);
+/* Returns what --show-secrets and --show-managed-fields ask for. */
+struct kube_shown ctl_shown_fields(struct ctl *c);
 
 #endif

@@ -41,7 +41,7 @@ const struct cli_flag ctl_install_flags[] = {
 
 static int directory_create(struct ctl *c, const char *dir)
 {
-    return ctl_command_run(c, ctl_pki_path(c, "install -d -m 0750 -o cairn -g cairn %s", dir));
+    return ctl_command_run(c, ctl_format(c, "install -d -m 0750 -o cairn -g cairn %s", dir));
 }
 
 static int file_write(struct ctl *c, const char *path, struct slice content, uint32_t mode)
@@ -54,7 +54,7 @@ static int file_write(struct ctl *c, const char *path, struct slice content, uin
     if (err == 0) {
         buf_printf(&c->out, "Wrote %s\n", path);
     }
-    return ctl_pki_status(c, err);
+    return ctl_status_of(c, err);
 }
 
 static int files_write(struct install_plan *p)
@@ -75,7 +75,7 @@ static int files_write(struct install_plan *p)
 
 static const char *client_url(struct ctl *c, const struct join_entry *e)
 {
-    return ctl_pki_path(c, "https://%s:%u", e->host, e->client_port);
+    return ctl_format(c, "https://%s:%u", e->host, e->client_port);
 }
 
 /* A JSON string is a valid YAML scalar. */
@@ -84,8 +84,8 @@ static void client_path_add(struct ctl *c, struct buf *out, const char *key, con
 {
     char *cwd = dir[0] == '/' ? NULL : os_getcwd();
     buf_printf(out, "%s: ", key);
-    json_put_go_string(out, slice_cstr(ctl_pki_path(c, "%s%s%s/%s", cwd == NULL ? "" : cwd,
-                                                    cwd == NULL ? "" : "/", dir, name)));
+    json_put_go_string(out, slice_cstr(ctl_format(c, "%s%s%s/%s", cwd == NULL ? "" : cwd,
+                                                  cwd == NULL ? "" : "/", dir, name)));
     buf_append_byte(out, '\n');
     mem_free(cwd);
 }
@@ -95,7 +95,7 @@ static int client_configure(struct install_plan *p)
 {
     struct ctl *c = p->c;
     struct buf text = BUF_INIT;
-    if (!env_exists(c->env->disk, ctl_pki_path(c, "%s/" PKI_ADMIN_FILE, p->source_dir))) {
+    if (!env_exists(c->env->disk, ctl_format(c, "%s/" PKI_ADMIN_FILE, p->source_dir))) {
         return 0;
     }
     if (env_exists(c->env->disk, CTL_CONFIG_SYSTEM_FILE)) {
@@ -158,7 +158,7 @@ static const char *own_client_url(struct install_plan *p)
         return first;
     }
     if (port != NULL) {
-        return ctl_pki_path(p->c, "https://%s%s", p->self->host, port);
+        return ctl_format(p->c, "https://%s%s", p->self->host, port);
     }
     return client_url(p->c, p->self);
 }
@@ -167,7 +167,7 @@ static const char *own_client_url(struct install_plan *p)
 static int connection_prepare(struct install_plan *p)
 {
     struct ctl *c = p->c;
-    int rc = ctl_pki_act_as_root(c, p->member_dir);
+    int rc = ctl_act_as_root(c, p->member_dir);
     if (rc == 0) {
         c->endpoints = arena_alloc(&c->cli->arena, sizeof(*c->endpoints));
         c->endpoints[0] = slice_cstr(own_client_url(p));

@@ -67,7 +67,7 @@ static int file_require(struct install_plan *p, const char *path, struct slice c
 
 static int drop_in_require(struct install_plan *p, const char *name, const char *content)
 {
-    return file_require(p, ctl_pki_path(p->c, SERVICE_DROP_IN_DIR "/%s", name), slice_cstr(content),
+    return file_require(p, ctl_format(p->c, SERVICE_DROP_IN_DIR "/%s", name), slice_cstr(content),
                         0644, "Move it away, and run the command again.");
 }
 
@@ -205,7 +205,7 @@ static int address_check(const struct install_plan *p, const struct join_entry *
     struct env_net *net = p->c->env->net;
     struct env_listener *listener;
     struct buf address = BUF_INIT;
-    int err = os_resolve(ctl_pki_path(p->c, "%s:0", e->host), &address) != 0 ? ERR_NOT_FOUND : 0;
+    int err = os_resolve(ctl_format(p->c, "%s:0", e->host), &address) != 0 ? ERR_NOT_FOUND : 0;
     if (err == 0) {
         err = net->ops->listen(net, buf_cstr(&address), &(struct env_listen_options){0}, on_accept,
                                NULL, &listener);
@@ -298,14 +298,14 @@ static int ca_read(struct install_plan *p, enum pki_side side, struct pki_ca **o
 {
     struct ctl *c = p->c;
     int err = pki_ca_read(c->env->disk, p->member_dir, side, out, &c->fail.text);
-    if (err == 0 && !pki_ca_is_valid_at(*out, ctl_pki_now_s(c), &c->fail.text)) {
+    if (err == 0 && !pki_ca_is_valid_at(*out, ctl_now_s(c), &c->fail.text)) {
         err = ERR_INVALID;
     }
     if (err != 0) {
         buf_append_cstr(&c->advice, "  --pki must be the directory from `cairnctl pki init`, or a "
                                     "copy of its subdirectory member.\n");
     }
-    return ctl_pki_status(c, err);
+    return ctl_status_of(c, err);
 }
 
 static int pki_plan(struct install_plan *p)
@@ -315,7 +315,7 @@ static int pki_plan(struct install_plan *p)
     struct ctl *c = p->c;
     struct pki_ca *peer_ca = NULL;
     p->source_dir = flag_of(p, "pki");
-    p->member_dir = ctl_pki_path(c, "%s/" CTL_PKI_MEMBER_DIR, p->source_dir);
+    p->member_dir = ctl_format(c, "%s/" CTL_PKI_MEMBER_DIR, p->source_dir);
     p->member_dir = env_exists(c->env->disk, p->member_dir) ? p->member_dir : p->source_dir;
     int rc = ca_read(p, PKI_CLIENT_CA, &p->client_ca);
     if (rc == 0) {
@@ -324,12 +324,12 @@ static int pki_plan(struct install_plan *p)
     pki_ca_destroy(peer_ca);
     for (size_t i = 0; rc == 0 && i < ARRAY_LEN(names); i++) {
         struct buf text = BUF_INIT;
-        rc = ctl_pki_status(c, pki_file_read(c->env->disk,
-                                             ctl_pki_path(c, "%s/%s", p->member_dir, names[i]),
-                                             &text, &c->fail.text));
+        rc = ctl_status_of(c, pki_file_read(c->env->disk,
+                                            ctl_format(c, "%s/%s", p->member_dir, names[i]), &text,
+                                            &c->fail.text));
         if (rc == 0) {
             rc = file_require(
-                p, ctl_pki_path(c, INSTALL_PKI_DIR "/%s", names[i]), buf_slice(&text), 0400,
+                p, ctl_format(c, INSTALL_PKI_DIR "/%s", names[i]), buf_slice(&text), 0400,
                 "To keep the installed CAs, use --pki=" INSTALL_PKI_DIR
                 ". To replace them on a machine without data, move that directory away.");
         }
@@ -473,7 +473,7 @@ static int repository_plan(struct install_plan *p, const char *dir)
         parent = strcmp(parent, shared[i]) == 0 ? dir : parent;
     }
     return drop_in_require(p, "backup.conf",
-                           ctl_pki_path(p->c, "[Service]\nReadWritePaths=-%s\n", parent));
+                           ctl_format(p->c, "[Service]\nReadWritePaths=-%s\n", parent));
 }
 
 static int backup_plan(struct install_plan *p)

@@ -10,23 +10,6 @@
 #include "cli/print_text.h"
 #include "base/url.h"
 
-int ctl_parse_peer_urls(struct ctl *c, char ***out, size_t *out_count)
-{
-    struct slice text = cli_text(c->cli, "peer-urls");
-    if (text.len == 0) {
-        return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "member peer urls not provided");
-    }
-    struct strv list = {0};
-    strv_split(&list, ctl_cstr(c, text), ',');
-    *out = arena_alloc(&c->cli->arena, list.count * sizeof(**out));
-    *out_count = list.count;
-    for (size_t i = 0; i < list.count; i++) {
-        (*out)[i] = ctl_cstr(c, slice_cstr(list.items[i]));
-    }
-    strv_deinit(&list);
-    return 0;
-}
-
 /* etcd's client validates the URLs itself, after connecting. */
 static int check_urls(struct ctl *c, char *const *urls, size_t count)
 {

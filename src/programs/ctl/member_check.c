@@ -6,7 +6,6 @@
 #include <inttypes.h>
 
 #include "ctl/member_query.h"
-#include "ctl/pki_cmd.h"
 #include "membership/join_list.h"
 
 static bool is_listed(struct ctl *c, const struct join_list *list, const Etcdserverpb__Member *m)
@@ -14,7 +13,7 @@ static bool is_listed(struct ctl *c, const struct join_list *list, const Etcdser
     const char *address = m->n_peerurls == 1 ? strstr(m->peerurls[0], "://") : NULL;
     for (size_t i = 0; address != NULL && i < list->count; i++) {
         const struct join_entry *e = &list->items[i];
-        if (strcmp(address, ctl_pki_path(c, "://%s:%u", e->host, e->peer_port)) == 0 &&
+        if (strcmp(address, ctl_format(c, "://%s:%u", e->host, e->peer_port)) == 0 &&
             (m->name[0] == '\0' || strcmp(m->name, e->name) == 0)) {
             return true;
         }
@@ -37,7 +36,7 @@ static int members_check(struct ctl *c, const struct join_list *list,
                 &c->advice,
                 "  List them with exactly these names and addresses, or remove them first:\n");
         }
-        const char *name = m->name[0] != '\0' ? m->name : ctl_pki_path(c, "%" PRIx64, m->id);
+        const char *name = m->name[0] != '\0' ? m->name : ctl_format(c, "%" PRIx64, m->id);
         buf_printf(&c->fail.text, " %s (%s)", name, m->n_peerurls > 0 ? m->peerurls[0] : "");
         buf_printf(&c->advice, "    cairnctl member remove %s\n", name);
     }

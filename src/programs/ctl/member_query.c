@@ -6,6 +6,7 @@
 
 #include "ctl/member_query.h"
 #include "cli/print_text.h"
+#include "wire/upgrade.pb-c.h"
 
 int ctl_fail_member(struct ctl *c, const Etcdserverpb__Member *m, const char *what)
 {
@@ -90,4 +91,45 @@ int ctl_connect_member(struct ctl *c, const Etcdserverpb__Member *m, struct clie
         urls[i] = slice_cstr(m->clienturls[i]);
     }
     return ctl_connect_to(c, urls, m->n_clienturls, out);
+}
+
+struct semver ctl_minor_version(struct slice text)
+{
+    struct semver v = {0};
+    if (semver_parse(text, &v) != 0) {
+        return (struct semver){0};
+    }
+    v.patch = 0;
+    return v;
+}
+
+int ctl_versions_decode(struct ctl *c, struct slice msg, struct ctl_versions *out)
+{
+    Cairnpb__UpgradeState m = CAIRNPB__UPGRADE_STATE__INIT;
+    int rc = ctl_unpack(c, m.base.descriptor, msg, &m.base);
+    *out = (struct ctl_versions){ctl_minor_version(slice_cstr(m.version)),
+                                 ctl_minor_version(slice_cstr(m.highest)),
+                                 ctl_minor_version(slice_cstr(m.cluster_version))};
+    bool is_incomplete = semver_is_none(out->version) || semver_is_none(out->cluster);
+    if (rc == 0 && is_incomplete) {
+        return ctl_bad_reply(c, ERR_MALFORMED);
+    }
+    return rc;
+}
+
+int ctl_parse_peer_urls(struct ctl *c, char ***out, size_t *out_count)
+{
+    struct slice text = cli_text(c->cli, "peer-urls");
+    if (text.len == 0) {
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "member peer urls not provided");
+    }
+    struct strv list = {0};
+    strv_split(&list, ctl_cstr(c, text), ',');
+    *out = arena_alloc(&c->cli->arena, list.count * sizeof(**out));
+    *out_count = list.count;
+    for (size_t i = 0; i < list.count; i++) {
+        (*out)[i] = ctl_cstr(c, slice_cstr(list.items[i]));
+    }
+    strv_deinit(&list);
+    return 0;
 }

@@ -22,6 +22,8 @@ struct ctl_versions {
     struct semver highest; /* its pin, or the highest version that its binary supports */
     struct semver cluster;
 };
+/* Parses "X.Y.Z" as X.Y.0. Returns a zeroed version for any other text. */
+struct semver ctl_minor_version(struct slice text);
 /* Decodes the response of CTL_METHOD_UPGRADE_STATUS. */
 MUST_USE int ctl_versions_decode(struct ctl *c, struct slice msg, struct ctl_versions *out);
 

@@ -22,7 +22,7 @@ console_def = custom_target('web_console', output: 'console.def', capture: true,
 
 ctl_deps = [ctl_pure_dep, utl_dep, client_dep, certificates_dep, metrics_dep, startup_dep]
 ctl_lib = static_library('cairn_ctl',
-  files('auth.c', 'backup.c', 'backup_cmd.c', 'backup_poll.c', 'backup_prepare.c', 'backup_read.c', 'backup_serve.c',
+  files('auth.c', 'backup.c', 'backup_cmd.c', 'backup_diff.c', 'backup_poll.c', 'backup_prepare.c', 'backup_read.c', 'backup_serve.c',
     'settings.c', 'tmpdir.c', 'bootstrap.c', 'bundle.c', 'call.c', 'check.c',
     'check_stats.c', 'cmds.c', 'console.c', 'console_assets.c', 'ctl.c', 'decode.c', 'discovery.c', 'doctor_cmd.c', 'doctor_etcd.c', 'endpoint.c', 'kv.c', 'lease.c',
     'lock.c', 'doctor_collect.c', 'doctor_member_lists.c', 'maintenance.c', 'member.c', 'member_query.c', 'mirror.c', 'recovery_point.c', 'range_pager.c', 'endpoint_select.c',

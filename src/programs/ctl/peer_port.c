@@ -3,7 +3,6 @@
 
 #include <string.h>
 
-#include "ctl/pki_cmd.h"
 #include "membership/peer_body.h"
 
 enum { PROBE_TIMEOUT_MS = 1000, HTTP_OK = 200 };
@@ -11,8 +10,8 @@ enum { PROBE_TIMEOUT_MS = 1000, HTTP_OK = 200 };
 const char *ctl_http_url(struct ctl *c, const char *addr, bool is_tls)
 {
     bool is_unix = strncmp(addr, "unix:", 5) == 0;
-    return ctl_pki_path(c, "%s%s://%s", is_unix ? "unix" : "http", is_tls ? "s" : "",
-                        is_unix ? addr + 5 : addr);
+    return ctl_format(c, "%s%s://%s", is_unix ? "unix" : "http", is_tls ? "s" : "",
+                      is_unix ? addr + 5 : addr);
 }
 
 struct net_response ctl_http_get(struct ctl *c, const char *url, const char *path,

@@ -4,14 +4,10 @@
  */
 #include "ctl/pki_cmd.h"
 
-#include <stdarg.h>
-
 #include "backup/repository/types.h"
-#include "tls/texts.h"
 
 enum {
     NS_PER_S = 1000000000,
-    ADMIN_VALIDITY_S = 365 * 24 * 3600,
     BACKUP_KEY_BYTES = 32,
     NAME_BYTES_MAX = 64, /* ub-common-name of RFC 5280 */
 };
@@ -20,18 +16,6 @@ enum {
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_@"
 
 /* ---- shared with rotate-ca ---- */
-
-const char *ctl_pki_path(struct ctl *c, const char *fmt, ...)
-{
-    struct buf text = BUF_INIT;
-    va_list ap;
-    va_start(ap, fmt);
-    buf_vprintf(&text, fmt, ap);
-    va_end(ap);
-    const char *path = ctl_cstr(c, buf_slice(&text));
-    buf_deinit(&text);
-    return path;
-}
 
 const char *ctl_pki_dir(struct ctl *c)
 {
@@ -42,20 +26,9 @@ const char *ctl_pki_dir(struct ctl *c)
     return dir.len == 0 ? "." : ctl_cstr(c, dir);
 }
 
-int64_t ctl_pki_now_s(struct ctl *c)
-{
-    return c->env->clock->ops->wall_ns(c->env->clock) / NS_PER_S;
-}
-
-int ctl_pki_status(struct ctl *c, int err)
-{
-    c->fail.rc = err == 0 ? 0 : CLI_RC_ERROR;
-    return c->fail.rc;
-}
-
 static int file_status(struct ctl *c, const char *verb, const char *path, int err)
 {
-    return ctl_pki_status(
+    return ctl_status_of(
         c, err == 0 ? 0 : pki_file_error(c->env->disk, verb, path, err, &c->fail.text));
 }
 
@@ -103,11 +76,11 @@ int ctl_pki_files_create(struct ctl *c, const char *dir, uint32_t dir_mode,
     int rc = file_status(c, "create", dir, env_mkdir_all(d, dir, dir_mode));
     while (rc == 0 && created < count) {
         const struct ctl_pki_file *f = &files[created];
-        rc = create_file(c, ctl_pki_path(c, "%s/%s", dir, f->name), f->content, f->mode);
+        rc = create_file(c, ctl_format(c, "%s/%s", dir, f->name), f->content, f->mode);
         created += rc == 0;
     }
     for (size_t i = 0; rc != 0 && i < created; i++) {
-        (void)d->ops->unlink(d, ctl_pki_path(c, "%s/%s", dir, files[i].name));
+        (void)d->ops->unlink(d, ctl_format(c, "%s/%s", dir, files[i].name));
     }
     return rc;
 }
@@ -115,8 +88,8 @@ int ctl_pki_files_create(struct ctl *c, const char *dir, uint32_t dir_mode,
 static int create_pair(struct ctl *c, const char *dir, const char *name, const struct pki_pair *p)
 {
     const struct ctl_pki_file files[] = {
-        {ctl_pki_path(c, "%s.key", name), buf_slice(&p->key), 0600},
-        {ctl_pki_path(c, "%s.crt", name), buf_slice(&p->cert), 0644}};
+        {ctl_format(c, "%s.key", name), buf_slice(&p->key), 0600},
+        {ctl_format(c, "%s.crt", name), buf_slice(&p->cert), 0644}};
     return ctl_pki_files_create(c, dir, 0700, files, ARRAY_LEN(files));
 }
 
@@ -125,47 +98,13 @@ int ctl_pki_write_ca(struct ctl *c, const char *dir, enum pki_side side, const s
     return create_pair(c, dir, pki_side_name(side), ca);
 }
 
-int ctl_pki_act_as_root(struct ctl *c, const char *dir)
-{
-    const struct pki_request r = {.role = PKI_CLIENT,
-                                  .name = "root",
-                                  .now_s = ctl_pki_now_s(c),
-                                  .validity_s = ADMIN_VALIDITY_S};
-    const struct tls_config conf = {
-        .side = TLS_CLIENT, .cert_file = "(temporary)", .key_file = "(temporary)", .ca_file = dir};
-    struct pki_ca *ca = NULL;
-    struct pki_pair pair = {0};
-    struct buf cas = BUF_INIT;
-    int err = pki_ca_read(c->env->disk, dir, PKI_CLIENT_CA, &ca, &c->fail.text);
-    if (err != 0) {
-        goto out;
-    }
-    err = pki_issue(ca, &r, &pair, &c->fail.text);
-    if (err != 0) {
-        goto out;
-    }
-    buf_append_slice(&cas, pki_ca_bundle(ca));
-    err = tls_context_create_from(c->env, &conf, &(struct tls_texts){&pair.cert, &pair.key, &cas},
-                                  &c->tls.context, &c->fail.text);
-    if (err != 0) {
-        goto out;
-    }
-    net_tls_profile_init(&c->tls.profile, c->tls.context);
-    c->tls.profile.alpn = "h2";
-out:
-    pki_pair_deinit(&pair);
-    pki_ca_destroy(ca);
-    buf_deinit(&cas);
-    return ctl_pki_status(c, err);
-}
-
 int ctl_pki_write_admin(struct ctl *c, const char *dir, const struct pki_pair *ca_text)
 {
     const struct pki_request r = {.role = PKI_CLIENT,
                                   .name = "root",
-                                  .now_s = ctl_pki_now_s(c),
-                                  .validity_s = ADMIN_VALIDITY_S};
-    const char *path = ctl_pki_path(c, "%s/" PKI_ADMIN_FILE, dir);
+                                  .now_s = ctl_now_s(c),
+                                  .validity_s = CTL_ADMIN_VALIDITY_S};
+    const char *path = ctl_format(c, "%s/" PKI_ADMIN_FILE, dir);
     struct pki_ca *ca = NULL;
     struct pki_pair pair = {0};
     int err = pki_ca_create(ca_text, &ca, &c->fail.text);
@@ -180,7 +119,7 @@ int ctl_pki_write_admin(struct ctl *c, const char *dir, const struct pki_pair *c
 out:
     pki_pair_deinit(&pair);
     pki_ca_destroy(ca);
-    return ctl_pki_status(c, err);
+    return ctl_status_of(c, err);
 }
 
 /* Appends `count` random bytes in hexadecimal. */
@@ -197,7 +136,7 @@ const char *ctl_pki_unique_path(struct ctl *c, const char *prefix)
 {
     struct buf suffix = BUF_INIT;
     append_random(c, 4, &suffix);
-    const char *path = ctl_pki_path(c, "%s-%s", prefix, buf_cstr(&suffix));
+    const char *path = ctl_format(c, "%s-%s", prefix, buf_cstr(&suffix));
     buf_deinit(&suffix);
     return path;
 }
@@ -210,7 +149,7 @@ int ctl_pki_create_dir(struct ctl *c, const char *path,
         return cli_fail(&c->fail, CLI_RC_ERROR,
                         "%s already exists and is never overwritten. Choose another --dir.", path);
     }
-    const char *tmp = ctl_pki_unique_path(c, ctl_pki_path(c, "%s.tmp", path));
+    const char *tmp = ctl_pki_unique_path(c, ctl_format(c, "%s.tmp", path));
     int rc = file_status(c, "create", path, d->ops->mkdir(d, tmp, 0700));
     if (rc != 0) {
         return rc;
@@ -236,7 +175,7 @@ static int write_backup_keys(struct ctl *c, const char *dir, const char *member_
     const char *dirs[] = {dir, member_dir};
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < ARRAY_LEN(dirs); i++) {
-        rc = create_file(c, ctl_pki_path(c, "%s/" PKI_BACKUP_KEY_FILE, dirs[i]),
+        rc = create_file(c, ctl_format(c, "%s/" PKI_BACKUP_KEY_FILE, dirs[i]),
                          buf_slice(&secret.key), 0600);
     }
     pki_pair_deinit(&secret);
@@ -246,12 +185,11 @@ static int write_backup_keys(struct ctl *c, const char *dir, const char *member_
 static int fill_pki_dir(struct ctl *c, const char *dir, void *arg)
 {
     const int64_t *validity_s = arg;
-    const char *member_dir = ctl_pki_path(c, "%s/" CTL_PKI_MEMBER_DIR, dir);
+    const char *member_dir = ctl_format(c, "%s/" CTL_PKI_MEMBER_DIR, dir);
     int rc = 0;
     for (enum pki_side side = 0; rc == 0 && side < PKI_SIDES; side++) {
         struct pki_pair ca = {0};
-        rc = ctl_pki_status(
-            c, pki_ca_generate(side, ctl_pki_now_s(c), *validity_s, &ca, &c->fail.text));
+        rc = ctl_status_of(c, pki_ca_generate(side, ctl_now_s(c), *validity_s, &ca, &c->fail.text));
         if (rc == 0) {
             rc = ctl_pki_write_ca(c, member_dir, side, &ca);
         }
@@ -314,7 +252,7 @@ static int write_pem(struct ctl *c, const char *ca_dir, const char *dir,
                    "Issued a certificate %s. Connect with:\n"
                    "  --cacert=%s/ca.crt --cert=%s/%s.crt --key=%s/%s.key\n",
                    r->is_anonymous ? "without a common name, so it is not a user"
-                                   : ctl_pki_path(c, "for the user %s", r->name),
+                                   : ctl_format(c, "for the user %s", r->name),
                    ca_dir, dir, r->name, dir, r->name);
     }
     return rc;
@@ -329,7 +267,7 @@ static int issue(struct ctl *c, const char *ca_dir, const char *out_dir,
     if (err == 0) {
         err = pki_issue(ca, r, &pair, &c->fail.text);
     }
-    int rc = ctl_pki_status(c, err);
+    int rc = ctl_status_of(c, err);
     if (rc == 0) {
         rc = write_pem(c, ca_dir, out_dir, r, &pair);
     }
@@ -346,17 +284,17 @@ static int run_issue(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
     const char *dir = ctl_pki_dir(c), *out_dir = ctl_cstr(c, cli_text(ctx, "out"));
-    const char *ca_dir = ctl_pki_path(c, "%s/" CTL_PKI_MEMBER_DIR, dir);
+    const char *ca_dir = ctl_format(c, "%s/" CTL_PKI_MEMBER_DIR, dir);
     struct pki_request r = {.role = PKI_CLIENT,
                             .name = ctl_cstr(c, ctx->args[0]),
                             .is_anonymous = cli_bool(ctx, "no-common-name"),
-                            .now_s = ctl_pki_now_s(c)};
-    if (env_exists(c->env->disk, ctl_pki_path(c, "%s/ca.key", dir))) {
+                            .now_s = ctl_now_s(c)};
+    if (env_exists(c->env->disk, ctl_format(c, "%s/ca.key", dir))) {
         ca_dir = dir; /* a member's directory, or kubeadm's */
     }
     if (out_dir[0] == '\0') {
         /* Client keys do not belong in a directory that is copied to members. */
-        out_dir = ca_dir == dir ? "." : ctl_pki_path(c, "%s/" CTL_PKI_CLIENTS_DIR, dir);
+        out_dir = ca_dir == dir ? "." : ctl_format(c, "%s/" CTL_PKI_CLIENTS_DIR, dir);
     }
     int rc = check_name(c, r.name);
     if (rc != 0) {

@@ -20,22 +20,13 @@
 /* The subcommands of `pki`. */
 extern const struct cli_cmd ctl_pki_cmds[];
 
-/* Returns a formatted path. */
-PRINTF_LIKE(2, 3) const char *ctl_pki_path(struct ctl *c, const char *fmt, ...);
 /* Returns --dir without trailing slashes. */
 const char *ctl_pki_dir(struct ctl *c);
-/* Returns the wall clock in Unix seconds. */
-int64_t ctl_pki_now_s(struct ctl *c);
-/* Converts the result of a function of tls/pki.h, whose `error` was &c->fail.text, to an exit
- * status. */
-MUST_USE int ctl_pki_status(struct ctl *c, int err);
 /* Reads the duration flag `name` in seconds. Fails unless it is at least 1 s. */
 MUST_USE int ctl_pki_validity(struct ctl *c, const char *name, int64_t *out_s);
 /* Writes `dir`/NAME.crt and NAME.key, and creates `dir` if it is missing. */
 MUST_USE int ctl_pki_write_ca(struct ctl *c, const char *dir, enum pki_side side,
                               const struct pki_pair *ca);
-/* Makes later TLS connections use a certificate for root, which the client CA in `dir` signs. Its key exists only in this process. */
-MUST_USE int ctl_pki_act_as_root(struct ctl *c, const char *dir);
 /* Issues a certificate for the user root, valid for one year, and writes it to `dir`/admin.pem. */
 MUST_USE int ctl_pki_write_admin(struct ctl *c, const char *dir, const struct pki_pair *ca);
 /* Returns `prefix` followed by a hyphen and 8 random hexadecimal digits. */

@@ -72,8 +72,7 @@ static int certificates_issue(struct etcd_export *e, const char *pki_dir,
                               const struct strv *client_hosts, const struct strv *peer_hosts)
 {
     struct ctl *c = e->c;
-    struct pki_request request = {
-        .role = PKI_PEER, .name = PKI_MEMBER_NAME, .now_s = ctl_pki_now_s(c)};
+    struct pki_request request = {.role = PKI_PEER, .name = PKI_MEMBER_NAME, .now_s = ctl_now_s(c)};
     bool is_shared = false;
     int rc = ctl_pki_validity(c, "validity", &request.validity_s);
     e->expiry_s = request.now_s + request.validity_s;
@@ -87,7 +86,7 @@ static int certificates_issue(struct etcd_export *e, const char *pki_dir,
         if (err == 0) {
             err = side_issue(e, side, ca, request);
         }
-        rc = ctl_pki_status(c, err);
+        rc = ctl_status_of(c, err);
         pki_ca_destroy(ca);
     }
     setting_add(e, "ETCD_CLIENT_CERT_AUTH", "true");
@@ -108,11 +107,11 @@ static int files_complete(struct etcd_export *e)
             }
             if (file->len > 0) {
                 setting_add(e, FILES[side][kind].variable,
-                            ctl_pki_path(e->c, "%s/%s", e->dir, FILES[side][kind].name));
+                            ctl_format(e->c, "%s/%s", e->dir, FILES[side][kind].name));
             }
         }
     }
-    return ctl_pki_status(e->c, err);
+    return ctl_status_of(e->c, err);
 }
 
 static int files_write(struct etcd_export *e, bool has_settings_file)
@@ -173,7 +172,7 @@ static void settings_add(struct etcd_export *e, const struct config *config)
     int64_t configured = flag_int(config->flags, FLAG_ID_QUOTA_BACKEND_BYTES),
             quota = quota_file_load(e->c->env->disk, config->data_dir, configured);
     if (quota != configured) {
-        setting_add(e, "ETCD_QUOTA_BACKEND_BYTES", ctl_pki_path(e->c, "%" PRId64, quota));
+        setting_add(e, "ETCD_QUOTA_BACKEND_BYTES", ctl_format(e->c, "%" PRId64, quota));
     }
     (void)os_getenv_each(on_variable, e);
 }
@@ -209,7 +208,7 @@ static int member_read(struct etcd_export *e)
     if (rc != 0) {
         goto out;
     }
-    rc = ctl_pki_status(c, cert_renewal_create(c->env, &config, &pki, &c->fail.text));
+    rc = ctl_status_of(c, cert_renewal_create(c->env, &config, &pki, &c->fail.text));
     if (rc == 0 && pki != NULL) {
         rc = certificates_issue(e, flag_text(&flags, FLAG_ID_PKI_DIR),
                                 cert_renewal_hosts(pki, false), cert_renewal_hosts(pki, true));
@@ -230,7 +229,7 @@ static int hosts_read(struct etcd_export *e, const char *list)
 {
     struct ctl *c = e->c;
     struct strv hosts = {0};
-    int rc = ctl_pki_status(c, pki_hosts_add_list(&hosts, list, "hosts", &c->fail.text));
+    int rc = ctl_status_of(c, pki_hosts_add_list(&hosts, list, "hosts", &c->fail.text));
     if (rc == 0) {
         rc = certificates_issue(e, ctl_cstr(c, cli_text(c->cli, "pki-dir")), &hosts, &hosts);
     }

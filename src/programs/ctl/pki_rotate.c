@@ -48,7 +48,7 @@ static int read_or_generate(struct rotation *r, enum pki_side side)
 {
     struct ctl *c = r->c;
     struct pki_pair *files = r->files[side];
-    const char *old_dir = r->is_started ? ctl_pki_path(c, "%s/old", r->state_dir) : r->member_dir;
+    const char *old_dir = r->is_started ? ctl_format(c, "%s/old", r->state_dir) : r->member_dir;
     int64_t validity_s = 0;
     int rc = ctl_pki_validity(c, "ca-validity", &validity_s);
     if (rc != 0) {
@@ -56,13 +56,12 @@ static int read_or_generate(struct rotation *r, enum pki_side side)
     }
     int err = pki_pair_read(c->env->disk, old_dir, side, &files[PHASE_OLD], &c->fail.text);
     if (err == 0 && r->is_started) {
-        err = pki_pair_read(c->env->disk, ctl_pki_path(c, "%s/new", r->state_dir), side,
+        err = pki_pair_read(c->env->disk, ctl_format(c, "%s/new", r->state_dir), side,
                             &files[PHASE_RETIRE], &c->fail.text);
     } else if (err == 0) {
-        err = pki_ca_generate(side, ctl_pki_now_s(c), validity_s, &files[PHASE_RETIRE],
-                              &c->fail.text);
+        err = pki_ca_generate(side, ctl_now_s(c), validity_s, &files[PHASE_RETIRE], &c->fail.text);
     }
-    return ctl_pki_status(c, err);
+    return ctl_status_of(c, err);
 }
 
 /* Derives the two intermediate phases from the first and the last, and computes all digests. */
@@ -79,7 +78,7 @@ static int derive_phases(struct rotation *r, enum pki_side side)
     int rc = 0;
     for (enum phase p = PHASE_OLD; rc == 0 && p < PHASE_FINISH; p++) {
         struct pki_ca *ca = NULL;
-        rc = ctl_pki_status(r->c, pki_ca_create(&files[p], &ca, &r->c->fail.text));
+        rc = ctl_status_of(r->c, pki_ca_create(&files[p], &ca, &r->c->fail.text));
         if (rc != 0) {
             buf_printf(&r->c->fail.text, " (%s.crt and its key in %s)", pki_side_name(side),
                        r->is_started ? r->state_dir : r->member_dir);
@@ -115,7 +114,7 @@ static int find_local_phase(struct rotation *r, enum pki_side side)
     struct ctl *c = r->c;
     struct pki_ca *ca = NULL;
     uint8_t digest[SHA256_BYTES];
-    int rc = ctl_pki_status(c, pki_ca_read(c->env->disk, r->member_dir, side, &ca, &c->fail.text));
+    int rc = ctl_status_of(c, pki_ca_read(c->env->disk, r->member_dir, side, &ca, &c->fail.text));
     if (rc != 0) {
         return rc;
     }
@@ -158,11 +157,11 @@ static int fill_state_dir(struct ctl *c, const char *dir, void *arg)
     int rc = 0;
     for (enum pki_side side = 0; rc == 0 && side < PKI_SIDES; side++) {
         const struct pki_pair *files = r->files[side];
-        rc = ctl_pki_write_ca(c, ctl_pki_path(c, "%s/old", dir), side, &files[PHASE_OLD]);
+        rc = ctl_pki_write_ca(c, ctl_format(c, "%s/old", dir), side, &files[PHASE_OLD]);
         if (rc != 0) {
             return rc;
         }
-        rc = ctl_pki_write_ca(c, ctl_pki_path(c, "%s/new", dir), side, &files[PHASE_RETIRE]);
+        rc = ctl_pki_write_ca(c, ctl_format(c, "%s/new", dir), side, &files[PHASE_RETIRE]);
     }
     return rc;
 }
@@ -175,9 +174,9 @@ static int write_phase(struct rotation *r, enum pki_side side, enum phase step)
     const struct pki_pair *files = &r->files[side][step];
     bool is_key = step == PHASE_SWITCH;
     const char *path =
-        ctl_pki_path(c, "%s/%s.%s", r->member_dir, pki_side_name(side), is_key ? "key" : "crt");
-    return ctl_pki_status(c, pki_file_write(d, path, buf_slice(is_key ? &files->key : &files->cert),
-                                            is_key ? 0600 : 0644, &c->fail.text));
+        ctl_format(c, "%s/%s.%s", r->member_dir, pki_side_name(side), is_key ? "key" : "crt");
+    return ctl_status_of(c, pki_file_write(d, path, buf_slice(is_key ? &files->key : &files->cert),
+                                           is_key ? 0600 : 0644, &c->fail.text));
 }
 
 /* Ends the rotation by renaming the state directory to `to`. Then removes `unneeded`, a path in or
@@ -192,7 +191,7 @@ static int close_state_dir(struct rotation *r, enum phase step, const char *to,
         (void)pki_file_error(d, "rename", r->state_dir, err, &c->fail.text);
         buf_printf(&c->fail.text, ". Correct that, and run `cairnctl pki rotate-ca %s` again.",
                    step_names[step]);
-        return ctl_pki_status(c, err);
+        return ctl_status_of(c, err);
     }
     err = env_sync_parent(d, to);
     if (err == 0) {
@@ -205,15 +204,15 @@ static int close_state_dir(struct rotation *r, enum phase step, const char *to,
                    "The step %s is otherwise complete.",
                    step_names[step]);
     }
-    return ctl_pki_status(c, err);
+    return ctl_status_of(c, err);
 }
 
 static int finish(struct rotation *r)
 {
     struct ctl *c = r->c;
     const char *to =
-        ctl_pki_unique_path(c, ctl_pki_path(c, "%s-%" PRId64, r->state_dir, ctl_pki_now_s(c)));
-    int rc = close_state_dir(r, PHASE_FINISH, to, ctl_pki_path(c, "%s/new", to));
+        ctl_pki_unique_path(c, ctl_format(c, "%s-%" PRId64, r->state_dir, ctl_now_s(c)));
+    int rc = close_state_dir(r, PHASE_FINISH, to, ctl_format(c, "%s/new", to));
     if (rc == 0) {
         buf_printf(&c->out,
                    "The rotation is complete. The old CAs and their keys are archived in %s, which "
@@ -266,17 +265,17 @@ static const char *judge(const struct rotation *r, const Cairnpb__HealthStatusRe
     for (enum pki_side side = 0; side < PKI_SIDES; side++) {
         enum phase p = phase_of(r, side, report->ca_digests.data + side * SHA256_BYTES);
         if (p == PHASE_FINISH || p + 1 < step || p > step) {
-            return ctl_pki_path(r->c,
-                                "does not use the current %s.crt and %s.key. Copy the files in %s "
-                                "to its --pki-dir, then run the command again.",
-                                pki_side_name(side), pki_side_name(side), r->member_dir);
+            return ctl_format(r->c,
+                              "does not use the current %s.crt and %s.key. Copy the files in %s "
+                              "to its --pki-dir, then run the command again.",
+                              pki_side_name(side), pki_side_name(side), r->member_dir);
         }
     }
     const char *blocker = find_blocker(report);
     return blocker == NULL
                ? NULL
-               : ctl_pki_path(r->c, "reports %s. Run `cairnctl doctor`, and fix that first.",
-                              blocker);
+               : ctl_format(r->c, "reports %s. Run `cairnctl doctor`, and fix that first.",
+                            blocker);
 }
 
 /* Fails unless a member whose clock shows `now_s` can sign with the new CAs. */
@@ -292,7 +291,7 @@ static int check_new_cas(const struct rotation *r, const Etcdserverpb__Member *m
         }
     }
     bool can_cancel = r->is_started && r->highest <= PHASE_TRUST;
-    const char *text = ctl_pki_path(
+    const char *text = ctl_format(
         r->c, "cannot use the new CAs: %s. Check --ca-validity and the clocks of both machines.%s",
         buf_cstr(&reason),
         can_cancel ? " To start again, run `cairnctl pki rotate-ca cancel`." : "");
@@ -318,8 +317,8 @@ static int poll_member(const struct rotation *r, const Etcdserverpb__Member *m, 
     }
     if (rc != 0 && c->error.code != GRPC_UNIMPLEMENTED) {
         rc = ctl_fail_member(c, m,
-                             ctl_pki_path(c, "cannot be checked, so nothing was changed: %s",
-                                          buf_cstr(&c->fail.text)));
+                             ctl_format(c, "cannot be checked, so nothing was changed: %s",
+                                        buf_cstr(&c->fail.text)));
     } else if (report.member_id == 0) {
         buf_clear(&c->advice); /* for etcd, it is about the backup commands */
         rc = ctl_fail_member(c, m, "does not use --pki-dir, so its CAs cannot be checked.");
@@ -360,11 +359,11 @@ static int check_members(const struct rotation *r, enum phase step)
 static int check_against_old_ca(const struct rotation *r, const char *path, int *out_verdict)
 {
     struct ctl *c = r->c;
-    const struct pki_request request = {.role = PKI_CLIENT, .now_s = ctl_pki_now_s(c)};
+    const struct pki_request request = {.role = PKI_CLIENT, .now_s = ctl_now_s(c)};
     struct pki_pair file = {0}; /* it may contain a key */
     struct buf ignored = BUF_INIT;
     int64_t expiry_s;
-    int rc = ctl_pki_status(c, pki_file_read(c->env->disk, path, &file.key, &c->fail.text));
+    int rc = ctl_status_of(c, pki_file_read(c->env->disk, path, &file.key, &c->fail.text));
     *out_verdict = pki_check(r->old_cas[PKI_CLIENT_CA], &request, buf_slice(&file.key), SLICE_NULL,
                              &expiry_s, &ignored);
     pki_pair_deinit(&file);
@@ -400,16 +399,16 @@ static int check_caller(const struct rotation *r)
 static int check_clients(const struct rotation *r)
 {
     struct ctl *c = r->c;
-    const char *dir = ctl_pki_path(c, "%s/" CTL_PKI_CLIENTS_DIR, r->dir);
+    const char *dir = ctl_format(c, "%s/" CTL_PKI_CLIENTS_DIR, r->dir);
     struct strv names = {0};
     int err = env_list_names(c->env->disk, dir, &names), rc = 0;
     if (err != 0 && err != ERR_NOT_FOUND) {
-        rc = ctl_pki_status(c, pki_file_error(c->env->disk, "list", dir, err, &c->fail.text));
+        rc = ctl_status_of(c, pki_file_error(c->env->disk, "list", dir, err, &c->fail.text));
     }
     for (size_t i = 0; rc == 0 && i < names.count; i++) {
         const char *suffix = strrchr(names.items[i], '.');
         if (suffix != NULL && strcmp(suffix, ".crt") == 0) {
-            rc = check_client(r, ctl_pki_path(c, "%s/%s", dir, names.items[i]),
+            rc = check_client(r, ctl_format(c, "%s/%s", dir, names.items[i]),
                               "Move it and its key away. If the client is still needed, run "
                               "`cairnctl pki issue` and install the new files first.");
         }
@@ -464,7 +463,7 @@ static int cancel(struct rotation *r)
                         "next step is `cairnctl pki rotate-ca %s`.",
                         step_names[r->lowest + 1]);
     }
-    const char *admin = ctl_pki_path(c, "%s/" PKI_ADMIN_FILE, r->dir);
+    const char *admin = ctl_format(c, "%s/" PKI_ADMIN_FILE, r->dir);
     int verdict = 0;
     int rc = env_exists(c->env->disk, admin) ? check_against_old_ca(r, admin, &verdict) : 0;
     if (rc == 0 && verdict == ERR_MISMATCH) { /* an interrupted switch has replaced it */
@@ -473,7 +472,7 @@ static int cancel(struct rotation *r)
     for (enum pki_side side = 0; rc == 0 && side < PKI_SIDES; side++) {
         rc = write_phase(r, side, PHASE_OLD);
     }
-    const char *tmp = ctl_pki_unique_path(c, ctl_pki_path(c, "%s.tmp", r->state_dir));
+    const char *tmp = ctl_pki_unique_path(c, ctl_format(c, "%s.tmp", r->state_dir));
     if (rc != 0) {
         return rc;
     }
@@ -549,8 +548,8 @@ static int lock_dir(const struct rotation *r, struct env_file **out)
 {
     struct ctl *c = r->c;
     struct env_disk *d = c->env->disk;
-    const char *path = ctl_pki_path(c, "%s/rotation.lock", r->dir);
-    if (!env_exists(d, ctl_pki_path(c, "%s/peer-ca.key", r->member_dir))) {
+    const char *path = ctl_format(c, "%s/rotation.lock", r->dir);
+    if (!env_exists(d, ctl_format(c, "%s/peer-ca.key", r->member_dir))) {
         return cli_fail(&c->fail, CLI_RC_ERROR,
                         "%s/peer-ca.key is missing or unreadable. Set --dir to a directory that "
                         "`cairnctl pki init` created. Other CAs, such as kubeadm's, are never "
@@ -566,7 +565,7 @@ static int lock_dir(const struct rotation *r, struct env_file **out)
                         "another `cairnctl pki rotate-ca` is running in %s. Wait until it ends.",
                         r->dir);
     }
-    return ctl_pki_status(c, err == 0 ? 0 : pki_file_error(d, "lock", path, err, &c->fail.text));
+    return ctl_status_of(c, err == 0 ? 0 : pki_file_error(d, "lock", path, err, &c->fail.text));
 }
 
 int ctl_run_pki_rotate_ca(struct cli_ctx *ctx)
@@ -575,8 +574,8 @@ int ctl_run_pki_rotate_ca(struct cli_ctx *ctx)
     struct rotation r = {.c = c, .dir = ctl_pki_dir(c)};
     struct env_file *lock = NULL;
     enum phase step;
-    r.member_dir = ctl_pki_path(c, "%s/" CTL_PKI_MEMBER_DIR, r.dir);
-    r.state_dir = ctl_pki_path(c, "%s/rotation", r.dir);
+    r.member_dir = ctl_format(c, "%s/" CTL_PKI_MEMBER_DIR, r.dir);
+    r.state_dir = ctl_format(c, "%s/rotation", r.dir);
     int rc = parse_step(c, &step);
     if (rc != 0) {
         goto out;

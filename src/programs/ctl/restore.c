@@ -241,12 +241,11 @@ static int server_start(void *arg, struct buf *error)
 static int tls_open(struct restore *r, struct buf *error)
 {
     const char *hosts = flag_text(&r->flags, FLAG_ID_PKI_EXTRA_HOSTS);
-    int err =
-        flag_text(&r->flags, FLAG_ID_PKI_DIR)[0] == '\0'
-            ? 0
-            : flag_set(&r->flags, FLAG_ID_PKI_EXTRA_HOSTS,
-                       ctl_pki_path(r->c, "127.0.0.1%s%s", hosts[0] != '\0' ? "," : "", hosts),
-                       FLAG_BY_COMMAND, error);
+    int err = flag_text(&r->flags, FLAG_ID_PKI_DIR)[0] == '\0'
+                  ? 0
+                  : flag_set(&r->flags, FLAG_ID_PKI_EXTRA_HOSTS,
+                             ctl_format(r->c, "127.0.0.1%s%s", hosts[0] != '\0' ? "," : "", hosts),
+                             FLAG_BY_COMMAND, error);
     if (err != 0) {
         goto out;
     }
@@ -330,7 +329,7 @@ static int settings_load(struct restore *r)
     }
     member->env = r->env;
     member->host = &host;
-    return ctl_pki_status(r->c, tls_open(r, &r->c->fail.text));
+    return ctl_status_of(r->c, tls_open(r, &r->c->fail.text));
 }
 
 static int restore_open(struct restore *r, struct ctl *c)
@@ -370,8 +369,8 @@ static int privileges_drop(struct restore *r)
     int rc = 0;
     if (needs_user && slice_has_prefix(slice_cstr(dir), SLICE_LIT(SERVICE_STATE_DIR))) {
         /* As StateDirectory= does at the next start. */
-        rc = ctl_command_run(
-            r->c, ctl_pki_path(r->c, "install -d -m 0700 -o %s " SERVICE_STATE_DIR, user));
+        rc = ctl_command_run(r->c,
+                             ctl_format(r->c, "install -d -m 0700 -o %s " SERVICE_STATE_DIR, user));
     }
     if (rc != 0) {
         return rc;
@@ -442,8 +441,8 @@ static int key_receive(struct restore *r)
         rc = FAIL(r, STDIN_NAME
                   " is empty, unreadable or too large for a key. With `kubectl exec`, add -i");
     } else {
-        rc = ctl_pki_status(r->c,
-                            cms_key_parse(STDIN_NAME, buf_slice(&pem), &r->key, &r->c->fail.text));
+        rc = ctl_status_of(r->c,
+                           cms_key_parse(STDIN_NAME, buf_slice(&pem), &r->key, &r->c->fail.text));
     }
     buf_wipe(&pem);
     return rc;
@@ -458,7 +457,7 @@ static int key_load(struct restore *r)
     if (path[0] == '\0') {
         return 0;
     }
-    return ctl_pki_status(r->c, cms_key_load(r->env->disk, path, &r->key, &r->c->fail.text));
+    return ctl_status_of(r->c, cms_key_load(r->env->disk, path, &r->key, &r->c->fail.text));
 }
 
 /* Runs before the member's settings replace the environment, so it has the caller's credentials. */
@@ -470,7 +469,7 @@ static int other_store_open(struct restore *r)
                                            os_getenv("CAIRN_BACKUP_CREDENTIALS_FILE"),
                                        .ca_file = os_getenv("CAIRN_BACKUP_CA_FILE"),
                                        .get_env = os_getenv};
-    return ctl_pki_status(r->c, objstore_open(&o, &r->options.other_store, &r->c->fail.text));
+    return ctl_status_of(r->c, objstore_open(&o, &r->options.other_store, &r->c->fail.text));
 }
 
 static const char *full_url(const struct objstore *store)
@@ -537,7 +536,7 @@ static int snapshot_open(struct restore *r, const struct env_stat *stat)
     int err = disk->ops->open(disk, o->path, ENV_OPEN_READ, 0, &o->snapshot);
     if (err != 0) {
         buf_append_cstr(&r->c->advice, "  For a point in the continuous backup, use --to.\n");
-        return ctl_pki_status(r->c, pki_file_error(disk, "read", o->path, err, &r->c->fail.text));
+        return ctl_status_of(r->c, pki_file_error(disk, "read", o->path, err, &r->c->fail.text));
     }
     if (stat->size == 0) {
         return FAIL(r, "%s is empty or not a regular file. To read a pipe, give - as the file",
@@ -554,8 +553,8 @@ static int source_open(struct restore *r)
     o->path = cli->arg_count > 0 ? ctl_cstr(r->c, cli->args[0]) : "";
     o->timeline = (uint32_t)cli_number(cli, "timeline");
     (void)r->env->disk->ops->stat(r->env->disk, o->path, &stat);
-    const char *request = ctl_pki_path(r->c, "%s %" PRIu64 " %" PRId64 " %s %" PRIu32, o->path,
-                                       stat.size, stat.mtime_ms, flag_of(r, "to"), o->timeline);
+    const char *request = ctl_format(r->c, "%s %" PRIu64 " %" PRId64 " %s %" PRIu32, o->path,
+                                     stat.size, stat.mtime_ms, flag_of(r, "to"), o->timeline);
     o->request_hash = fnv1a64(request, strlen(request));
     if (cli_bool(cli, "from-disk")) {
         o->source = RESTORE_FROM_DISK;
@@ -566,7 +565,7 @@ static int source_open(struct restore *r)
         return snapshot_open(r, &stat);
     }
     o->source = RESTORE_FROM_BACKUP;
-    return ctl_pki_status(r->c, backup_open(r));
+    return ctl_status_of(r->c, backup_open(r));
 }
 
 static void options_read(struct restore *r)
@@ -575,8 +574,8 @@ static void options_read(struct restore *r)
     struct cli_ctx *cli = r->c->cli;
     const struct cli_value *without = cli_value(cli, "without");
     for (size_t i = 0; i < without->list_count; i++) {
-        o->without = ctl_pki_path(r->c, "%s%s%s", o->without, i > 0 ? "," : "",
-                                  ctl_cstr(r->c, without->list[i]));
+        o->without = ctl_format(r->c, "%s%s%s", o->without, i > 0 ? "," : "",
+                                ctl_cstr(r->c, without->list[i]));
     }
     o->start_revision = cli_number(cli, "start-revision");
     o->allows_plaintext = cli_bool(cli, "allow-plaintext");
@@ -650,7 +649,7 @@ int ctl_run_restore(struct cli_ctx *ctx)
         rc = cancels ? member_enter(&r) : member_enter_with_source(&r);
     }
     if (rc == 0) {
-        rc = ctl_pki_status(
+        rc = ctl_status_of(
             c, (cancels ? manual_restore_cancel : manual_restore_run)(&r.options, &c->fail.text));
     }
     restore_close(&r);
@@ -674,7 +673,7 @@ int ctl_run_rejoin(struct cli_ctx *ctx)
     if (rc != 0) {
         goto out;
     }
-    rc = ctl_pki_status(c, manual_restore_rejoin(&r.options, id, &c->fail.text));
+    rc = ctl_status_of(c, manual_restore_rejoin(&r.options, id, &c->fail.text));
 out:
     restore_close(&r);
     return rc;

@@ -7,9 +7,9 @@
 #include "base/gocompat.h"
 #include "cli/compat_mode.h"
 #include "config/sources.h"
-#include "ctl/pki_cmd.h"
 #include "os/os.h"
 #include "ctl/settings.h"
+#include "tls/pki.h"
 
 #define PRINT_VARIABLES "/usr/bin/env -0"
 #define PRINT_ARGUMENTS "/usr/bin/printf %s\\0"
@@ -61,7 +61,7 @@ int ctl_service_file_read(struct ctl *c, const char *path, struct buf *out)
     if (err == 0 || err == ERR_NOT_FOUND) {
         return 0;
     }
-    return ctl_pki_status(c, pki_file_error(disk, "read", path, err, &c->fail.text));
+    return ctl_status_of(c, pki_file_error(disk, "read", path, err, &c->fail.text));
 }
 
 int ctl_directory_owner(struct ctl *c, const char *path, struct os_owner *out)
@@ -164,7 +164,7 @@ static int file_options_add(struct ctl *c, const struct service_unit *u, struct 
         }
         const char *prefix = strcmp(end, " (ignore_errors=yes)") == 0 ? "-" : "";
         strv_add(options,
-                 slice_cstr(ctl_pki_path(c, "--property=EnvironmentFile=%s%s", prefix, path)));
+                 slice_cstr(ctl_format(c, "--property=EnvironmentFile=%s%s", prefix, path)));
     }
     return 0;
 }
@@ -195,14 +195,14 @@ static int transient_run(struct ctl *c, const struct strv *options, const char *
     uint64_t nonce;
     int rc = 0;
     c->env->rand->ops->fill(c->env->rand, &nonce, sizeof(nonce));
-    const char *file = ctl_pki_path(c, "/run/cairnctl-%" PRIx64, nonce);
+    const char *file = ctl_format(c, "/run/cairnctl-%" PRIx64, nonce);
     strv_split(
         &words,
-        ctl_pki_path(c,
-                     "systemd-run --quiet --collect --description=cairnctl --property=Type=oneshot "
-                     "--property=DefaultDependencies=no --property=UMask=0077 "
-                     "--property=StandardError=journal --property=StandardOutput=file:%s",
-                     file),
+        ctl_format(c,
+                   "systemd-run --quiet --collect --description=cairnctl --property=Type=oneshot "
+                   "--property=DefaultDependencies=no --property=UMask=0077 "
+                   "--property=StandardError=journal --property=StandardOutput=file:%s",
+                   file),
         ' ');
     for (size_t i = 0; i < options->count; i++) {
         strv_add(&words, slice_cstr(options->items[i]));
@@ -247,9 +247,9 @@ static const char *variable_of_flag(struct ctl *c, const char *word)
     for (const char *at = word + strspn(word, "-"); *at != '\0' && *at != '='; at++) {
         buf_append_byte(&name, *at == '-' ? '_' : (uint8_t)toupper((uint8_t)*at));
     }
-    const char *variable = ctl_pki_path(c, "CAIRN_%s", buf_cstr(&name));
+    const char *variable = ctl_format(c, "CAIRN_%s", buf_cstr(&name));
     if (!flag_of_variable(variable, &id)) {
-        variable = ctl_pki_path(c, "ETCD_%s", buf_cstr(&name));
+        variable = ctl_format(c, "ETCD_%s", buf_cstr(&name));
     }
     buf_deinit(&name);
     return variable;
@@ -271,7 +271,7 @@ static void flags_to_variables(struct ctl *c, struct flags *f, const struct strv
         if (strcmp(variable, "ETCD_FEATURE_GATES") == 0) { /* repetitions accumulate */
             value = flag_text(f, FLAG_ID_FEATURE_GATES);
         }
-        strv_add(out, slice_cstr(ctl_pki_path(c, "%s=%s", variable, value)));
+        strv_add(out, slice_cstr(ctl_format(c, "%s=%s", variable, value)));
     }
     buf_deinit(&ignored);
 }
@@ -290,8 +290,8 @@ static int command_line_apply(struct ctl *c, const struct strv *words, struct st
                       "a space, move that setting to " MEMBER_SETTINGS_FILE,
                       buf_cstr(&cause));
     } else if (flag_is_given(&f, FLAG_ID_CONFIG_FILE)) {
-        strv_add(variables, slice_cstr(ctl_pki_path(c, "ETCD_CONFIG_FILE=%s",
-                                                    flag_text(&f, FLAG_ID_CONFIG_FILE))));
+        strv_add(variables, slice_cstr(ctl_format(c, "ETCD_CONFIG_FILE=%s",
+                                                  flag_text(&f, FLAG_ID_CONFIG_FILE))));
     } else if (ctl_service_value(variables, "ETCD_CONFIG_FILE")[0] == '\0') {
         flags_to_variables(c, &f, words, variables);
     }
@@ -311,7 +311,7 @@ static int command_line_load(struct ctl *c, struct service_unit *u, const struct
     }
     start += strlen("argv[]=");
     const char *line = ctl_cstr(c, slice_make(start, (size_t)(end - start)));
-    const char *path = ctl_pki_path(c, "/%.*s", (int)strcspn(line, " "), line);
+    const char *path = ctl_format(c, "/%.*s", (int)strcspn(line, " "), line);
     const char *program = strrchr(path, '/') + 1;
     if (strcmp(program, "cairn") != 0 && strcmp(program, "etcd") != 0) {
         return cli_fail(&c->fail, CLI_RC_ERROR,
@@ -328,7 +328,7 @@ static int command_line_load(struct ctl *c, struct service_unit *u, const struct
         return 0;
     }
     struct strv words = {0};
-    int rc = transient_run(c, options, ctl_pki_path(c, "%s %s", PRINT_ARGUMENTS, line), &words);
+    int rc = transient_run(c, options, ctl_format(c, "%s %s", PRINT_ARGUMENTS, line), &words);
     if (rc == 0) {
         rc = command_line_apply(c, &words, &u->variables);
     }

@@ -34,29 +34,6 @@ struct upgrade {
 
 /* ---- queries ---- */
 
-static struct semver minor_of(struct slice text)
-{
-    struct semver v = {0};
-    if (semver_parse(text, &v) != 0) {
-        return (struct semver){0};
-    }
-    v.patch = 0;
-    return v;
-}
-
-int ctl_versions_decode(struct ctl *c, struct slice msg, struct ctl_versions *out)
-{
-    Cairnpb__UpgradeState m = CAIRNPB__UPGRADE_STATE__INIT;
-    int rc = ctl_unpack(c, m.base.descriptor, msg, &m.base);
-    *out = (struct ctl_versions){minor_of(slice_cstr(m.version)), minor_of(slice_cstr(m.highest)),
-                                 minor_of(slice_cstr(m.cluster_version))};
-    bool is_incomplete = semver_is_none(out->version) || semver_is_none(out->cluster);
-    if (rc == 0 && is_incomplete) {
-        return ctl_bad_reply(c, ERR_MALFORMED);
-    }
-    return rc;
-}
-
 static int read_versions(struct ctl *c, struct slice msg, struct upgrade_member *m)
 {
     struct ctl_versions versions;
@@ -79,7 +56,7 @@ static int query_etcd(struct ctl *c, struct client *client, struct upgrade_membe
                         &etcdserverpb__status_response__descriptor, &resp.base, NULL);
     if (rc == 0) {
         m->is_cairn = false;
-        m->version = m->highest = minor_of(slice_cstr(resp.version));
+        m->version = m->highest = ctl_minor_version(slice_cstr(resp.version));
     }
     return rc;
 }
@@ -264,7 +241,7 @@ int ctl_run_upgrade_finish(struct cli_ctx *ctx)
     struct ctl *c = ctl_of(ctx);
     struct upgrade u = {.c = c};
     struct slice to = cli_text(ctx, "to");
-    struct semver target = minor_of(to);
+    struct semver target = ctl_minor_version(to);
     enum compat_version compat_version;
     int rc = ctl_require_args(c, 0, "upgrade finish command accepts no arguments");
     if (rc == 0 && compat_from_semver(target, &compat_version) != 0) {

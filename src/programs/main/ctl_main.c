@@ -110,7 +110,7 @@ static int run_cli(struct env *env, int argc, char **argv)
         .name = is_etcd ? "etcdctl" : "cairnctl",
         .root = &ctl_root,
         .is_etcd = is_etcd,
-        .help_width = is_etcd ? 0 : cli_wrap_width(is_terminal ? columns : 0, os_getenv("COLUMNS")),
+        .help_width = is_etcd ? 0 : wrap_width(is_terminal ? columns : 0, os_getenv("COLUMNS")),
         .suggestions = is_etcd ? NULL : command_hints,
         .groups = ctl_groups,
         .help_footer =

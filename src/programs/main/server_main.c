@@ -77,7 +77,7 @@ static int show_help(bool is_etcd)
     struct buf out = BUF_INIT;
     unsigned columns = 0, lines = 0;
     bool is_terminal = os_tty_size(OS_STDOUT, &columns, &lines);
-    size_t width = is_etcd ? 0 : cli_wrap_width(is_terminal ? columns : 0, os_getenv("COLUMNS"));
+    size_t width = is_etcd ? 0 : wrap_width(is_terminal ? columns : 0, os_getenv("COLUMNS"));
     flags_usage(&out, is_etcd, width);
     if (is_etcd) {
         write_and_clear(OS_STDERR, &out);

@@ -64,7 +64,7 @@ static int run_cli(struct env *env, int argc, char **argv)
         .name = is_etcd ? "etcdutl" : "cairnutl",
         .root = &utl_root,
         .is_etcd = is_etcd,
-        .help_width = is_etcd ? 0 : cli_wrap_width(is_terminal ? columns : 0, os_getenv("COLUMNS")),
+        .help_width = is_etcd ? 0 : wrap_width(is_terminal ? columns : 0, os_getenv("COLUMNS")),
         .suggestions = is_etcd ? NULL : command_hints,
         .is_help_usage_only = is_etcd,
         .is_error_repeated = is_etcd,

@@ -88,7 +88,7 @@ static int run(struct proxy_program *p, bool is_etcd)
     const struct cli_app app = {
         .name = is_etcd ? "etcd" : "cairn",
         .root = &proxy_root,
-        .help_width = is_etcd ? 0 : cli_wrap_width(is_terminal ? columns : 0, os_getenv("COLUMNS")),
+        .help_width = is_etcd ? 0 : wrap_width(is_terminal ? columns : 0, os_getenv("COLUMNS")),
     };
     struct cli_ctx cli;
     struct slice *args = mem_alloc_array((size_t)p->argc, sizeof(*args));

@@ -10,7 +10,7 @@
  *
  *   IDLE -> [HASH] -> BLOCKED <-> RUN ... -> IDLE or the next compaction
  *
- * A crash leaves scheduled > finished and an arbitrary subset of the records; compact_resume drops
+ * A crash leaves scheduled > finished and an arbitrary subset of the records; mvcc_compact_resume drops
  * the rest. Of the compactions requested while one is running, only the newest is executed. The
  * others would have no further effect and get no hash.
  *
@@ -36,12 +36,12 @@ enum { REVS_PER_LEAF_GUESS = 8 }; /* used when the backend does not know the lea
  * takes about 0.5 ms. */
 enum { DROP_COST = 7, LEAF_COST = 8 /* skipping a leaf with nothing to drop */ };
 
-void compact_init(struct mvcc_store *s)
+void mvcc_compact_init(struct mvcc_store *s)
 {
     s->compaction = (struct mvcc_compaction){.target = -1, .prev = -1, .next = -1};
 }
 
-void compact_deinit(struct mvcc_store *s)
+void mvcc_compact_deinit(struct mvcc_store *s)
 {
     buf_deinit(&s->compaction.key);
     removal_queue_deinit(&s->compaction.removals);
@@ -98,7 +98,7 @@ int mvcc_compact(struct mvcc_store *s, int64_t rev)
     return 0;
 }
 
-void compact_resume(struct mvcc_store *s, int64_t scheduled)
+void mvcc_compact_resume(struct mvcc_store *s, int64_t scheduled)
 {
     ensure(s->compaction.target < 0);
     if (scheduled > s->compact_rev) {

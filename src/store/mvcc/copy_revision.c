@@ -105,14 +105,14 @@ static void event_apply(struct mvcc_store *s, const struct wire_event *e, bool i
     keyindex_find(&s->index, e->kv.key, &pos);
     int64_t old_lease = pos.is_found && keyview_is_live(&pos.view) ? pos.view.lease : 0;
     if (e->type == WIRE_EVENT_DELETE) {
-        write_delete_one(s, &pos);
+        mvcc_write_delete_one(s, &pos);
         s->counts.deletes++;
     } else {
         int64_t ttl_s;
         if (e->kv.lease != 0 && !lessor_has(l, e->kv.lease)) {
             ensure(lessor_grant(l, e->kv.lease, MVCC_PLACEHOLDER_TTL_S, now_ms, &ttl_s) == 0);
         }
-        write_put_one(s, &pos, e->kv.key, e->kv.value, e->kv.lease);
+        mvcc_write_put_one(s, &pos, e->kv.key, e->kv.value, e->kv.lease);
         s->counts.puts++;
         s->counts.put_bytes += e->kv.key.len + e->kv.value.len;
     }
@@ -142,8 +142,8 @@ int mvcc_apply_revision(struct mvcc_store *s, int64_t revision, struct slice eve
     if (revision != s->current_rev + 1 || events.len == 0) {
         return ERR_RPC_REVISION_NOT_NEXT;
     }
-    if (write_step_begin(s)) {
-        write_begin(s);
+    if (mvcc_write_step_begin(s)) {
+        mvcc_write_begin(s);
     }
     int err = w->is_checked ? 0 : events_check(s, events);
     if (err == 0) {
@@ -154,5 +154,5 @@ int mvcc_apply_revision(struct mvcc_store *s, int64_t revision, struct slice eve
         map_init(&w->last_events);
         w->is_checked = false;
     }
-    return write_step_end(s, err);
+    return mvcc_write_step_end(s, err);
 }

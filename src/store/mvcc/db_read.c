@@ -126,7 +126,7 @@ static int records_read(struct mvcc_loader *r, struct bolt_tx *tx, int64_t from)
     }
     src->from = from;
     struct mvcc_source records = mvcc_tx_source_of(src);
-    err = rebuild_from(&r->index, &records, from > 0, &r->rebuild.last_main);
+    err = mvcc_rebuild_from(&r->index, &records, from > 0, &r->rebuild.last_main);
     r->replayed = src->read;
     mvcc_tx_source_close(src);
     return err;
@@ -162,7 +162,7 @@ int mvcc_restore_tx(struct mvcc_store *s, struct bolt_tx *tx, struct mvcc_loader
     if (err != 0) {
         return err;
     }
-    return restore_from_loader(s, loader, finished, scheduled);
+    return mvcc_restore_from_loader(s, loader, finished, scheduled);
 }
 
 /* ---- HashKV of a file ---- */
@@ -180,7 +180,7 @@ static int hash_all_records(struct mvcc_hash *h, struct bolt_tx *tx)
     return err;
 }
 
-int restore_file(struct mvcc_store *s, struct bolt_tx *tx)
+int mvcc_restore_file(struct mvcc_store *s, struct bolt_tx *tx)
 {
     int64_t finished;
     int64_t scheduled;
@@ -194,7 +194,7 @@ int restore_file(struct mvcc_store *s, struct bolt_tx *tx)
         return err;
     }
     struct mvcc_source records = mvcc_tx_source_of(src);
-    err = rebuild_from(&s->index, &records, false, &s->current_rev);
+    err = mvcc_rebuild_from(&s->index, &records, false, &s->current_rev);
     mvcc_tx_source_close(src);
     s->compact_rev = finished > scheduled ? finished : scheduled;
     s->current_rev = s->current_rev > s->compact_rev ? s->current_rev : s->compact_rev;
@@ -207,7 +207,7 @@ int mvcc_hash_file(struct bolt_tx *tx, int64_t rev, int64_t compact_rev,
     struct mvcc_options opts = {0};
     struct mvcc_store *s = mvcc_create(&opts);
     struct mvcc_hash *h = NULL;
-    int err = restore_file(s, tx);
+    int err = mvcc_restore_file(s, tx);
     s->compact_rev = compact_rev > s->compact_rev ? compact_rev : s->compact_rev;
     s->current_rev = s->current_rev > s->compact_rev ? s->current_rev : s->compact_rev;
     if (err == 0) {
@@ -303,7 +303,7 @@ static int file_index_build(struct bolt_tx *tx, struct keyindex *x, int64_t *las
         return err;
     }
     struct mvcc_source records = mvcc_tx_source_of(src);
-    err = rebuild_from(x, &records, false, last_main);
+    err = mvcc_rebuild_from(x, &records, false, last_main);
     mvcc_tx_source_close(src);
     return err;
 }

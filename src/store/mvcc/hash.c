@@ -212,7 +212,7 @@ struct mvcc_hash_value mvcc_hash_result(const struct mvcc_hash *h)
                                         h->compact_rev > 0 && !h->has_live_key};
 }
 
-void hashes_add(struct mvcc_store *s, struct mvcc_hash_value value)
+void mvcc_hashes_add(struct mvcc_store *s, struct mvcc_hash_value value)
 {
     size_t at = s->hashes_len;
     ensure(s->hashes_len <= MVCC_HASHES_MAX);
@@ -257,7 +257,7 @@ void mvcc_hash_end(struct mvcc_hash *h, bool is_ok)
     if (h->is_compaction && s->compaction.target == h->rev) {
         s->compaction.needs_hash = false;
         if (is_ok && h->is_done) {
-            hashes_add(s, mvcc_hash_result(h));
+            mvcc_hashes_add(s, mvcc_hash_result(h));
         }
     }
     revset_deinit(&h->keep);

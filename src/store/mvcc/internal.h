@@ -88,7 +88,7 @@ struct mvcc_store {
     struct mvcc_hash_value hashes[MVCC_HASHES_MAX]; /* ascending by revision */
     size_t hashes_len;
     struct mvcc_counts counts;
-    uint64_t ops_at_begin; /* operation count at write_begin */
+    uint64_t ops_at_begin; /* operation count at mvcc_write_begin */
     struct step step;
     uint64_t charged_bytes; /* by all plans and Txns */
     uint64_t refused_bytes; /* of the last charge that did not fit */
@@ -139,9 +139,9 @@ enum {
 };
 
 /* Starts a step with a budget of `work`. Steps do not nest. */
-void step_begin(struct mvcc_store *s, struct mvcc_fetch *fetch, uint64_t work);
+void mvcc_step_begin(struct mvcc_store *s, struct mvcc_fetch *fetch, uint64_t work);
 /* Ends the step with the result `err`, and returns that. */
-int step_end(struct mvcc_store *s, int err);
+int mvcc_step_end(struct mvcc_store *s, int err);
 
 /* Returns true if the step must pause. Work is added to counts.work only together with progress. */
 static inline bool step_is_spent(const struct mvcc_store *s)
@@ -151,7 +151,7 @@ static inline bool step_is_spent(const struct mvcc_store *s)
 
 /* Changes the memory of a plan or Txn from *charged to `bytes`. Errors:
  * ERR_RPC_RESPONSE_NEEDS_MEMORY, or ERR_RPC_TOO_MANY_REQUESTS if it would fit alone. */
-MUST_USE int memory_charge(struct mvcc_store *s, uint64_t *charged, uint64_t bytes);
+MUST_USE int mvcc_memory_charge(struct mvcc_store *s, uint64_t *charged, uint64_t bytes);
 
 /* Returns all memory of a plan or Txn. */
 static inline void memory_release(struct mvcc_store *s, uint64_t *charged)
@@ -162,52 +162,54 @@ static inline void memory_release(struct mvcc_store *s, uint64_t *charged)
 
 /* Gets a record from the step's fetch or from the backend's cache. Release it before the next call.
  * Errors: ERR_CORRUPT, and ERR_COLD, which starts a new fetch if a step is running. */
-MUST_USE int record_get(struct mvcc_store *s, struct mvcc_item item, struct backend_record *out);
-/* Like record_get, but also validates and decodes the record, and counts the work. */
-MUST_USE int record_decode(struct mvcc_store *s, const struct keystate *state,
-                           struct backend_record *out, struct wire_kv *out_kv);
+MUST_USE int mvcc_record_get(struct mvcc_store *s, struct mvcc_item item,
+                             struct backend_record *out);
+/* Like mvcc_record_get, but also validates and decodes the record, and counts the work. */
+MUST_USE int mvcc_record_decode(struct mvcc_store *s, const struct keystate *state,
+                                struct backend_record *out, struct wire_kv *out_kv);
 /* Adds a hint to the fetch after ERR_COLD. Returns false if the fetch is full. */
-bool fetch_add(struct mvcc_store *s, struct mvcc_item item);
+bool mvcc_fetch_add(struct mvcc_store *s, struct mvcc_item item);
 /* Adds a hint for `key` as of `rev`, if it exists. */
-void fetch_add_key(struct mvcc_store *s, struct slice key, int64_t rev);
+void mvcc_fetch_add_key(struct mvcc_store *s, struct slice key, int64_t rev);
 /* Adds hints for the next keys of a scan that needs `fields`. Advances `it`. */
-void fetch_add_scan(struct mvcc_store *s, struct keyindex_iter *it, enum key_fields fields);
+void mvcc_fetch_add_scan(struct mvcc_store *s, struct keyindex_iter *it, enum key_fields fields);
 
 /* ---- write.c ---- */
 
 /* Starts a step of a write. Returns true for the first. */
-bool write_step_begin(struct mvcc_store *s);
+bool mvcc_write_step_begin(struct mvcc_store *s);
 /* Opens the next revision for changes. Called at most once per write. */
-void write_begin(struct mvcc_store *s);
+void mvcc_write_begin(struct mvcc_store *s);
 /* Ends the step and returns `err`. If that is 0 or ERR_RPC_*, the write ends, and the revision
  * advances if anything changed. Otherwise the write is suspended. */
-int write_step_end(struct mvcc_store *s, int err);
+int mvcc_write_step_end(struct mvcc_store *s, int err);
 /* Adds a put to the write. `pos` comes from keyindex_find. */
-void write_put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice key,
-                   struct slice value, int64_t lease);
+void mvcc_write_put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice key,
+                        struct slice value, int64_t lease);
 /* Adds the tombstone of the live key at `pos` to the write. */
-void write_delete_one(struct mvcc_store *s, struct keyindex_pos *pos);
+void mvcc_write_delete_one(struct mvcc_store *s, struct keyindex_pos *pos);
 /* Checks that the lease of a put exists, and its key too if ignore_value or ignore_lease is set. */
-MUST_USE int write_put_check(const struct mvcc_store *s, const struct wire_put_req *req);
+MUST_USE int mvcc_write_put_check(const struct mvcc_store *s, const struct wire_put_req *req);
 /* The same in a Txn, where the order depends on the compatibility version. */
-MUST_USE int write_txn_put_check(const struct mvcc_store *s, const struct wire_put_req *req);
+MUST_USE int mvcc_write_txn_put_check(const struct mvcc_store *s, const struct wire_put_req *req);
 /* Returns true if the put reads the key's old record. `body` may be NULL. */
-bool write_put_needs_record(const struct wire_put_req *req, const struct buf *body);
-/* Appends prev_kv to a non-NULL `body` if requested, then puts. An error of record_decode leaves no
+bool mvcc_write_put_needs_record(const struct wire_put_req *req, const struct buf *body);
+/* Appends prev_kv to a non-NULL `body` if requested, then puts. An error of mvcc_record_decode leaves no
  * effect. */
-MUST_USE int write_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body);
+MUST_USE int mvcc_write_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body);
 /* Deletes the first *left live keys at or after `from`, counting down. After ERR_AGAIN, call it
  * again in the next step. */
-MUST_USE int write_delete(struct mvcc_store *s, struct slice from, uint64_t *left);
+MUST_USE int mvcc_write_delete(struct mvcc_store *s, struct slice from, uint64_t *left);
 /* Returns the count and encoded size of the live keys in a range, which may be a single key. */
-struct keysum write_range_sum(const struct mvcc_store *s, const struct keyrange *r);
+struct keysum mvcc_write_range_sum(const struct mvcc_store *s, const struct keyrange *r);
 
 /* ---- txn.c, txn_compare.c ---- */
 
 /* Creates an idle Txn. Free it with mvcc_txn_destroy. */
-struct mvcc_txn *txn_create(struct mvcc_store *s, bool is_write);
+struct mvcc_txn *mvcc_txn_create(struct mvcc_store *s, bool is_write);
 /* Implements mvcc_apply_put for a request with prev_kv. */
-MUST_USE int txn_apply_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body);
+MUST_USE int mvcc_txn_apply_put(struct mvcc_store *s, const struct wire_put_req *req,
+                                struct buf *body);
 
 /* Progress in the compares of one Txn. It is zero before the first and after the last. */
 struct compare_cursor {
@@ -217,9 +219,9 @@ struct compare_cursor {
 };
 
 /* Sets *out to whether all compares of `req` hold at `rev`. Runs inside a step. Returns 0, ERR_AGAIN
- * or an error of record_decode. */
-MUST_USE int txn_compares_hold(struct mvcc_store *s, const struct wire_txn_req *req, int64_t rev,
-                               struct compare_cursor *cursor, bool *out);
+ * or an error of mvcc_record_decode. */
+MUST_USE int mvcc_txn_compares_hold(struct mvcc_store *s, const struct wire_txn_req *req,
+                                    int64_t rev, struct compare_cursor *cursor, bool *out);
 
 /* ---- range_plan.c ---- */
 
@@ -231,45 +233,45 @@ struct read_snapshot {
 
 /* Like mvcc_plan_begin, as of `now`. The caller keeps the revision that `req` reads from being
  * compacted. */
-MUST_USE int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
-                           const struct read_snapshot *now, struct mvcc_plan *plan);
+MUST_USE int mvcc_plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
+                                const struct read_snapshot *now, struct mvcc_plan *plan);
 /* Like mvcc_plan_build, inside a running step. Does not end the plan after an error. */
-MUST_USE int plan_build(struct mvcc_plan *plan);
+MUST_USE int mvcc_plan_build_step(struct mvcc_plan *plan);
 /* Refills items[] until `want` items are available from item_at, or none is left. */
-void plan_load(struct mvcc_plan *plan, uint64_t want);
+void mvcc_plan_load(struct mvcc_plan *plan, uint64_t want);
 
 /* ---- range_sort.c ---- */
 
 /* Adds a match. `kv` has no value, and `value` is empty unless it is the sort field. Fails like
- * memory_charge. */
-MUST_USE int plan_rows_add(struct mvcc_plan *plan, struct mvcc_item item, const struct wire_kv *kv,
-                           struct slice value);
+ * mvcc_memory_charge. */
+MUST_USE int mvcc_plan_rows_add(struct mvcc_plan *plan, struct mvcc_item item,
+                                const struct wire_kv *kv, struct slice value);
 /* Sorts the rows and converts them to items[]. Returns 0 or ERR_AGAIN. */
-MUST_USE int plan_rows_sort(struct mvcc_plan *plan);
+MUST_USE int mvcc_plan_rows_sort(struct mvcc_plan *plan);
 /* Frees the rows, if any. */
-void plan_rows_destroy(struct mvcc_plan *plan);
+void mvcc_plan_rows_destroy(struct mvcc_plan *plan);
 
 /* ---- range_serialize.c ---- */
 
 /* Returns the next item, which must exist, and counts it as sent. */
-struct mvcc_item plan_take_item(struct mvcc_plan *plan);
+struct mvcc_item mvcc_plan_take_item(struct mvcc_plan *plan);
 /* Appends to items[] and counts the item as loaded. */
-void plan_items_add(struct mvcc_plan *plan, struct mvcc_item item);
+void mvcc_plan_items_add(struct mvcc_plan *plan, struct mvcc_item item);
 /* Appends a KeyValue to kv_bytes and returns its size. */
-uint32_t plan_kv_append(struct mvcc_plan *plan, struct wire_kv kv);
+uint32_t mvcc_plan_kv_append(struct mvcc_plan *plan, struct wire_kv kv);
 /* Computes body_bytes from kvs_bytes and the trailer. */
-void plan_totals_set(struct mvcc_plan *plan);
+void mvcc_plan_totals_set(struct mvcc_plan *plan);
 
 /* ---- compact.c ---- */
 
 /* Initializes the compaction state as idle. */
-void compact_init(struct mvcc_store *s);
+void mvcc_compact_init(struct mvcc_store *s);
 /* Frees the compaction state. */
-void compact_deinit(struct mvcc_store *s);
+void mvcc_compact_deinit(struct mvcc_store *s);
 /* Resumes a compaction that was scheduled but not finished before the restore. */
-void compact_resume(struct mvcc_store *s, int64_t scheduled);
+void mvcc_compact_resume(struct mvcc_store *s, int64_t scheduled);
 /* Caches a compaction hash, keeping the MVCC_HASHES_MAX newest. */
-void hashes_add(struct mvcc_store *s, struct mvcc_hash_value value);
+void mvcc_hashes_add(struct mvcc_store *s, struct mvcc_hash_value value);
 
 /* ---- prefetch.c ---- */
 
@@ -292,9 +294,9 @@ struct mvcc_loader {
 };
 
 /* Restores only the index and revisions from a database file; ignores leases. */
-MUST_USE int restore_file(struct mvcc_store *s, struct bolt_tx *tx);
+MUST_USE int mvcc_restore_file(struct mvcc_store *s, struct bolt_tx *tx);
 /* Like mvcc_restore, but moves the index out of `r`. */
-MUST_USE int restore_from_loader(struct mvcc_store *s, struct mvcc_loader *r, int64_t finished,
-                                 int64_t scheduled);
+MUST_USE int mvcc_restore_from_loader(struct mvcc_store *s, struct mvcc_loader *r, int64_t finished,
+                                      int64_t scheduled);
 
 #endif

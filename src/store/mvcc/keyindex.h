@@ -105,7 +105,7 @@ bool keyindex_iter_next_entry(struct keyindex_iter *it, struct keyview *key);
 bool keyindex_iter_save(const struct keyindex_iter *it, struct buf *key);
 
 /* Returns the count and size of the live keys in an interval, in O(log n). Returns zeros for a
- * single key; see write_range_sum. */
+ * single key; see mvcc_write_range_sum. */
 struct keysum keyindex_sum(const struct keyindex *x, const struct keyrange *r);
 /* Returns the number of index entries that a scan of the interval visits: live keys and deleted
  * keys that are not compacted yet. Costs one step per leaf, and stops once the count exceeds `max`.

@@ -15,7 +15,7 @@ int mvcc_offline_open(struct bolt_tx *tx, struct mvcc_offline_reader **out)
     struct mvcc_options opts = {0};
     struct mvcc_offline_reader *p = mem_alloc(sizeof(*p));
     p->store = mvcc_create(&opts);
-    int err = restore_file(p->store, tx);
+    int err = mvcc_restore_file(p->store, tx);
     if (err == 0) {
         err =
             bolt_bucket_open(tx, NULL, 0, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_KEY]), &p->records);

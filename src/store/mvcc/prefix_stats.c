@@ -191,7 +191,7 @@ static bool ops_grow(struct mvcc_store *s, const struct wire_op *ops, size_t cou
 static bool txn_grows(struct mvcc_store *s, const struct wire_txn_req *req, int64_t slack_bytes,
                       uint64_t *budget)
 {
-    enum txn_branch branch = txn_branch(s, req, budget);
+    enum txn_branch branch = mvcc_txn_branch(s, req, budget);
     return (branch != TXN_FAILURE &&
             ops_grow(s, req->success, req->success_count, slack_bytes, budget)) ||
            (branch != TXN_SUCCESS &&

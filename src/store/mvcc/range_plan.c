@@ -122,7 +122,7 @@ static bool single_build(struct mvcc_plan *p, struct slice key)
     ensure(p->items == NULL);
     if (!pos.is_found || !keyview_state_at(&pos.view, p->rev, &state)) {
         p->is_built = true;
-        plan_totals_set(p);
+        mvcc_plan_totals_set(p);
         return true;
     }
     if (p->keeps_lease && key_needs_record(&pos.view, &state, FIELDS_LEASE)) {
@@ -131,13 +131,13 @@ static bool single_build(struct mvcc_plan *p, struct slice key)
     p->is_built = true;
     p->count = 1;
     if (p->count_only || !passes_filters(p, &state)) {
-        plan_totals_set(p);
+        mvcc_plan_totals_set(p);
         return true;
     }
     struct mvcc_item item = item_of(&state);
     if (p->keys_only) {
         int64_t lease = p->keeps_lease ? pos.view.lease : 0;
-        item.len = plan_kv_append(p, kv_of(key, &state, lease));
+        item.len = mvcc_plan_kv_append(p, kv_of(key, &state, lease));
     }
     p->inline_item = item;
     p->items = &p->inline_item;
@@ -146,7 +146,7 @@ static bool single_build(struct mvcc_plan *p, struct slice key)
     p->item_count = 1;
     p->loaded = 1;
     p->kvs_bytes = kvs_field_bytes(item.len);
-    plan_totals_set(p);
+    mvcc_plan_totals_set(p);
     return true;
 }
 
@@ -169,12 +169,12 @@ static void interval_begin(struct mvcc_plan *p, const struct keyrange *r)
         p->is_built = true;
         p->item_count = p->count_only ? 0 : sum.count;
         p->kvs_bytes = p->count_only ? 0 : sum.bytes;
-        plan_totals_set(p);
+        mvcc_plan_totals_set(p);
     }
 }
 
-int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
-                  const struct read_snapshot *now, struct mvcc_plan *plan)
+int mvcc_plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
+                       const struct read_snapshot *now, struct mvcc_plan *plan)
 {
     assert_thread(THREAD_MAIN);
     int64_t current = now->rev;
@@ -225,7 +225,7 @@ int plan_begin_at(struct mvcc_store *s, const struct wire_range_req *req,
 int mvcc_plan_begin(struct mvcc_store *s, const struct wire_range_req *req, struct mvcc_plan *plan)
 {
     const struct read_snapshot now = {s->current_rev, s->compact_rev};
-    int err = plan_begin_at(s, req, &now, plan);
+    int err = mvcc_plan_begin_at(s, req, &now, plan);
     if (err == 0) {
         mvcc_hold_add(s, &plan->hold, plan->rev);
         s->counts.ranges++;
@@ -245,7 +245,7 @@ void mvcc_plan_end(struct mvcc_plan *plan)
     buf_deinit(&plan->range_end);
     buf_deinit(&plan->scan_key);
     buf_deinit(&plan->load_key);
-    plan_rows_destroy(plan);
+    mvcc_plan_rows_destroy(plan);
     memory_release(plan->store, &plan->charged_bytes);
     plan->store = NULL; /* makes a second mvcc_plan_end fail its assertion */
     plan->items = NULL;
@@ -266,7 +266,7 @@ static int lazy_add(struct mvcc_plan *p, const struct keyview *v, struct mvcc_it
 {
     p->kvs_bytes += kvs_field_bytes(item.len);
     if (p->matched < p->store->opts.refill_items) {
-        plan_items_add(p, item);
+        mvcc_plan_items_add(p, item);
         if (p->keys_only) {
             wire_kv_encode(kv, buf_extend(&p->kv_bytes, item.len));
         }
@@ -279,7 +279,7 @@ static int lazy_add(struct mvcc_plan *p, const struct keyview *v, struct mvcc_it
         return 0;
     }
     buf_append_varint(&p->leases, (uint64_t)kv->lease);
-    return memory_charge(p->store, &p->charged_bytes, p->leases.len);
+    return mvcc_memory_charge(p->store, &p->charged_bytes, p->leases.len);
 }
 
 /* Adds a match. `stored` has its lease and value, if the plan needs them. */
@@ -296,7 +296,8 @@ static int match_add(struct mvcc_plan *p, const struct keyview *v, const struct 
     if (p->mode == MVCC_PLAN_LAZY) {
         return lazy_add(p, v, item, &kv);
     }
-    return plan_rows_add(p, item, &kv, fields_of(p) == FIELDS_VALUE ? stored->value : SLICE_NULL);
+    return mvcc_plan_rows_add(p, item, &kv,
+                              fields_of(p) == FIELDS_VALUE ? stored->value : SLICE_NULL);
 }
 
 static int match_read(struct mvcc_plan *p, const struct keyview *v, const struct keystate *s)
@@ -306,7 +307,7 @@ static int match_read(struct mvcc_plan *p, const struct keyview *v, const struct
         return match_add(p, v, s, &stored);
     }
     struct backend_record record;
-    int err = record_decode(p->store, s, &record, &stored);
+    int err = mvcc_record_decode(p->store, s, &record, &stored);
     if (err == 0) {
         err = match_add(p, v, s, &stored);
         backend_record_release(&record);
@@ -351,7 +352,7 @@ static int scan(struct mvcc_plan *p)
     while (!(p->more && stops_at_limit) && keyindex_iter_next_entry(&it, &key)) {
         int err = step_is_spent(p->store) ? ERR_AGAIN : scan_visit(p, &key);
         if (err == ERR_COLD) {
-            fetch_add_scan(p->store, &it, fields_of(p));
+            mvcc_fetch_add_scan(p->store, &it, fields_of(p));
         }
         if (err != 0) {
             keyview_copy_key(&key, &p->scan_key);
@@ -363,7 +364,7 @@ static int scan(struct mvcc_plan *p)
     return 0;
 }
 
-int plan_build(struct mvcc_plan *plan)
+int mvcc_plan_build_step(struct mvcc_plan *plan)
 {
     if (plan->is_built) {
         return 0;
@@ -373,21 +374,21 @@ int plan_build(struct mvcc_plan *plan)
         return err;
     }
     if (plan->rows != NULL) {
-        err = plan_rows_sort(plan);
+        err = mvcc_plan_rows_sort(plan);
     }
     if (err != 0) {
         return err;
     }
     plan->is_built = true;
     plan->item_count = plan->more ? (uint64_t)plan->limit : plan->matched;
-    plan_totals_set(plan);
+    mvcc_plan_totals_set(plan);
     return plan->body_bytes > LIMIT_RESPONSE_BYTES ? ERR_RPC_RESPONSE_TOO_LARGE : 0;
 }
 
 int mvcc_plan_build(struct mvcc_plan *plan, struct mvcc_fetch *fetch, uint64_t work)
 {
-    step_begin(plan->store, fetch, work);
-    int err = step_end(plan->store, plan_build(plan));
+    mvcc_step_begin(plan->store, fetch, work);
+    int err = mvcc_step_end(plan->store, mvcc_plan_build_step(plan));
     if (err != 0 && err != ERR_AGAIN && err != ERR_COLD) {
         mvcc_plan_end(plan);
     }
@@ -423,7 +424,7 @@ static int64_t lease_next(struct mvcc_plan *p)
     return (int64_t)lease;
 }
 
-void plan_load(struct mvcc_plan *plan, uint64_t want)
+void mvcc_plan_load(struct mvcc_plan *plan, uint64_t want)
 {
     ensure(plan->is_built);
     ensure(plan->loaded <= plan->item_count);
@@ -450,9 +451,9 @@ void plan_load(struct mvcc_plan *plan, uint64_t want)
         struct mvcc_item item = item_of(&state);
         if (plan->keys_only) {
             struct slice joined_key = keyview_key(&key, &plan->store->key_buf);
-            item.len = plan_kv_append(plan, kv_of(joined_key, &state, lease_next(plan)));
+            item.len = mvcc_plan_kv_append(plan, kv_of(joined_key, &state, lease_next(plan)));
         }
-        plan_items_add(plan, item);
+        mvcc_plan_items_add(plan, item);
         left--;
     }
     if (left > 0) {

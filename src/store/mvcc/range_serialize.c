@@ -24,7 +24,7 @@ enum { PREFETCH_ITEMS = 2, PREFETCH_BYTES = 1088 };
 
 /* ---- items ---- */
 
-void plan_items_add(struct mvcc_plan *plan, struct mvcc_item item)
+void mvcc_plan_items_add(struct mvcc_plan *plan, struct mvcc_item item)
 {
     ensure(plan->items != &plan->inline_item);
     ARRAY_RESERVE(plan->items, plan->items_len, plan->items_cap, ITEMS_MIN);
@@ -32,7 +32,7 @@ void plan_items_add(struct mvcc_plan *plan, struct mvcc_item item)
     plan->loaded++;
 }
 
-uint32_t plan_kv_append(struct mvcc_plan *plan, struct wire_kv kv)
+uint32_t mvcc_plan_kv_append(struct mvcc_plan *plan, struct wire_kv kv)
 {
     size_t len = wire_kv_size(&kv);
     wire_kv_encode(&kv, buf_extend(&plan->kv_bytes, len));
@@ -75,7 +75,7 @@ size_t mvcc_plan_trailer(const struct mvcc_plan *plan, uint8_t out[MVCC_TRAILER_
     return n;
 }
 
-void plan_totals_set(struct mvcc_plan *plan)
+void mvcc_plan_totals_set(struct mvcc_plan *plan)
 {
     uint8_t trailer[MVCC_TRAILER_MAX];
     ensure(!plan->count_only || plan->kvs_bytes == 0);
@@ -110,7 +110,7 @@ static int item_bytes(const struct mvcc_plan *p, const struct mvcc_item *item,
         *out_ref = *cached;
         *cached = (struct backend_record){0};
     } else {
-        err = record_get(p->store, *item, out_ref);
+        err = mvcc_record_get(p->store, *item, out_ref);
     }
     if (err == 0 && out_ref->value.len != item->len) {
         backend_record_release(out_ref);
@@ -164,12 +164,12 @@ static bool has_item(struct mvcc_plan *p)
     if (p->emitted >= p->item_count || p->emitted >= p->stop_at) {
         return false;
     }
-    plan_load(p, 1);
+    mvcc_plan_load(p, 1);
     ensure(p->item_at < p->items_len);
     return true;
 }
 
-struct mvcc_item plan_take_item(struct mvcc_plan *plan)
+struct mvcc_item mvcc_plan_take_item(struct mvcc_plan *plan)
 {
     ensure(has_item(plan));
     struct mvcc_item item = plan->items[plan->item_at];
@@ -389,7 +389,7 @@ void mvcc_plan_chunk(struct mvcc_plan *plan, uint64_t max_request_bytes, struct 
     ensure(plan->item_offset == 0);
     uint64_t left = plan->item_count - plan->emitted;
     uint64_t count = left < plan->stream_limit ? left : plan->stream_limit;
-    plan_load(plan, count);
+    mvcc_plan_load(plan, count);
     ensure(plan->items_len - plan->item_at >= count);
     uint64_t bytes = 0;
     for (uint64_t i = 0; i < count; i++) {

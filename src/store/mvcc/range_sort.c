@@ -90,14 +90,14 @@ static int64_t row_number(const struct mvcc_plan *p, const struct wire_kv *kv)
     }
 }
 
-/* Includes the item and the copy of the KeyValue that plan_rows_sort makes. */
+/* Includes the item and the copy of the KeyValue that mvcc_plan_rows_sort makes. */
 static uint64_t row_bytes(const struct plan_row *row)
 {
     return sizeof(*row) + sizeof(row->item) + row->value_len + 2 * (uint64_t)row->kv_len;
 }
 
-int plan_rows_add(struct mvcc_plan *plan, struct mvcc_item item, const struct wire_kv *kv,
-                  struct slice value)
+int mvcc_plan_rows_add(struct mvcc_plan *plan, struct mvcc_item item, const struct wire_kv *kv,
+                       struct slice value)
 {
     ensure(plan->mode == MVCC_PLAN_SORTED);
     if (plan->rows == NULL) {
@@ -125,12 +125,12 @@ int plan_rows_add(struct mvcc_plan *plan, struct mvcc_item item, const struct wi
         bytes -= row_bytes(&r->rows[--r->len]);
         mem_free(r->rows[r->len].data);
     }
-    return memory_charge(plan->store, &plan->charged_bytes, bytes);
+    return mvcc_memory_charge(plan->store, &plan->charged_bytes, bytes);
 }
 
 static void row_to_item(struct mvcc_plan *p, struct plan_row *row)
 {
-    plan_items_add(p, row->item);
+    mvcc_plan_items_add(p, row->item);
     p->kvs_bytes += kvs_field_bytes(row->item.len);
     if (row->kv_len > 0) {
         buf_append(&p->kv_bytes, row->data + row->value_len, row->kv_len);
@@ -139,7 +139,7 @@ static void row_to_item(struct mvcc_plan *p, struct plan_row *row)
     p->store->counts.work += WORK_VISIT + row->kv_len / WORK_COPY_BYTES;
 }
 
-int plan_rows_sort(struct mvcc_plan *plan)
+int mvcc_plan_rows_sort(struct mvcc_plan *plan)
 {
     struct plan_rows *r = plan->rows;
     while (plan->loaded < r->len) {
@@ -152,12 +152,12 @@ int plan_rows_sort(struct mvcc_plan *plan)
             row_to_item(plan, &r->rows[plan->loaded]);
         }
     }
-    plan_rows_destroy(plan);
+    mvcc_plan_rows_destroy(plan);
     uint64_t bytes = plan->items_len * sizeof(*plan->items) + plan->kv_bytes.len;
-    return memory_charge(plan->store, &plan->charged_bytes, bytes);
+    return mvcc_memory_charge(plan->store, &plan->charged_bytes, bytes);
 }
 
-void plan_rows_destroy(struct mvcc_plan *plan)
+void mvcc_plan_rows_destroy(struct mvcc_plan *plan)
 {
     struct plan_rows *r = plan->rows;
     if (r == NULL) {

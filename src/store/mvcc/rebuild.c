@@ -4,7 +4,7 @@
 #include "base/err.h"
 #include "mvcc/internal.h"
 
-void rebuild_init(struct rebuild *r, struct keyindex *x, int64_t min_main, bool skips_known)
+void mvcc_rebuild_init(struct rebuild *r, struct keyindex *x, int64_t min_main, bool skips_known)
 {
     *r = (struct rebuild){.index = x, .last_main = min_main, .skips_known = skips_known};
 }
@@ -54,7 +54,7 @@ static int decode(const struct rebuild *r, struct slice key, struct slice value,
     return is_valid ? 0 : ERR_CORRUPT;
 }
 
-void rebuild_add(struct rebuild *r, struct slice key, struct slice value)
+void mvcc_rebuild_add(struct rebuild *r, struct slice key, struct slice value)
 {
     struct backend_rev rev;
     struct wire_kv kv;
@@ -74,14 +74,14 @@ void rebuild_add(struct rebuild *r, struct slice key, struct slice value)
     }
 }
 
-void rebuild_fail(struct rebuild *r)
+void mvcc_rebuild_fail(struct rebuild *r)
 {
     if (r->err == 0) {
         r->err = ERR_CORRUPT;
     }
 }
 
-int rebuild_finish(struct rebuild *r)
+int mvcc_rebuild_finish(struct rebuild *r)
 {
     if (r->count > 0) {
         insert_batch(r);
@@ -89,24 +89,24 @@ int rebuild_finish(struct rebuild *r)
     return r->err;
 }
 
-void rebuild_deinit(struct rebuild *r)
+void mvcc_rebuild_deinit(struct rebuild *r)
 {
     buf_deinit(&r->keys);
 }
 
-int rebuild_from(struct keyindex *x, const struct mvcc_source *records, bool skips_known,
-                 int64_t *last_main)
+int mvcc_rebuild_from(struct keyindex *x, const struct mvcc_source *records, bool skips_known,
+                      int64_t *last_main)
 {
     struct rebuild r;
     struct slice key;
     struct slice value;
     int err = 0;
-    rebuild_init(&r, x, *last_main, skips_known);
+    mvcc_rebuild_init(&r, x, *last_main, skips_known);
     while (r.err == 0 && (err = records->next(records->arg, &key, &value)) == 0) {
-        rebuild_add(&r, key, value);
+        mvcc_rebuild_add(&r, key, value);
     }
     *last_main = r.last_main;
-    err = err == 0 || err == ERR_END ? rebuild_finish(&r) : err;
-    rebuild_deinit(&r);
+    err = err == 0 || err == ERR_END ? mvcc_rebuild_finish(&r) : err;
+    mvcc_rebuild_deinit(&r);
     return err;
 }

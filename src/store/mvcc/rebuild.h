@@ -33,19 +33,19 @@ struct rebuild {
 
 /* Starts a rebuild into `x`. Records below `min_main` are invalid. With `skips_known`, records that
  * the index already has are skipped. */
-void rebuild_init(struct rebuild *r, struct keyindex *x, int64_t min_main, bool skips_known);
+void mvcc_rebuild_init(struct rebuild *r, struct keyindex *x, int64_t min_main, bool skips_known);
 /* Adds a record; both slices are borrowed for the call. Does nothing after an error. */
-void rebuild_add(struct rebuild *r, struct slice key, struct slice value);
+void mvcc_rebuild_add(struct rebuild *r, struct slice key, struct slice value);
 /* Fails the rebuild with ERR_CORRUPT, for a bucket entry that is not a record. */
-void rebuild_fail(struct rebuild *r);
+void mvcc_rebuild_fail(struct rebuild *r);
 /* Inserts the last batch. After ERR_CORRUPT or ERR_MALFORMED the index is unusable. */
-MUST_USE int rebuild_finish(struct rebuild *r);
+MUST_USE int mvcc_rebuild_finish(struct rebuild *r);
 /* Frees the batch, but not the index. */
-void rebuild_deinit(struct rebuild *r);
+void mvcc_rebuild_deinit(struct rebuild *r);
 
 /* Rebuilds from all of `records`. *last_main is min_main on entry and the last main revision on
  * return. */
-MUST_USE int rebuild_from(struct keyindex *x, const struct mvcc_source *records, bool skips_known,
-                          int64_t *last_main);
+MUST_USE int mvcc_rebuild_from(struct keyindex *x, const struct mvcc_source *records,
+                               bool skips_known, int64_t *last_main);
 
 #endif

@@ -30,7 +30,7 @@ struct fetch_record {
     size_t len;
 };
 
-void step_begin(struct mvcc_store *s, struct mvcc_fetch *fetch, uint64_t work)
+void mvcc_step_begin(struct mvcc_store *s, struct mvcc_fetch *fetch, uint64_t work)
 {
     assert_thread(THREAD_MAIN);
     ensure(s->step.fetch == NULL);
@@ -38,7 +38,7 @@ void step_begin(struct mvcc_store *s, struct mvcc_fetch *fetch, uint64_t work)
     s->step.work_end = s->counts.work + work;
 }
 
-int step_end(struct mvcc_store *s, int err)
+int mvcc_step_end(struct mvcc_store *s, int err)
 {
     if (err != ERR_COLD && s->step.fetch->len > 0) {
         mvcc_fetch_clear(s->step.fetch);
@@ -60,7 +60,7 @@ static bool memory_fits(const struct mvcc_store *s, uint64_t total, uint64_t byt
     return bytes <= MEMORY_GUARANTEED_BYTES || total <= max || total - max <= reserve;
 }
 
-int memory_charge(struct mvcc_store *s, uint64_t *charged, uint64_t bytes)
+int mvcc_memory_charge(struct mvcc_store *s, uint64_t *charged, uint64_t bytes)
 {
     uint64_t total = s->charged_bytes - *charged + bytes;
     if (bytes > s->opts.request_memory_max) {
@@ -89,7 +89,7 @@ uint64_t mvcc_memory_available(const struct mvcc_store *s)
 
 /* ---- fetches ---- */
 
-bool fetch_add(struct mvcc_store *s, struct mvcc_item item)
+bool mvcc_fetch_add(struct mvcc_store *s, struct mvcc_item item)
 {
     struct mvcc_fetch *f = s->step.fetch;
     if (f->len > 0 && (f->len == FETCH_RECORDS_MAX || f->bytes + item.len > FETCH_BYTES_MAX)) {
@@ -101,21 +101,21 @@ bool fetch_add(struct mvcc_store *s, struct mvcc_item item)
     return true;
 }
 
-void fetch_add_key(struct mvcc_store *s, struct slice key, int64_t rev)
+void mvcc_fetch_add_key(struct mvcc_store *s, struct slice key, int64_t rev)
 {
     struct keystate state;
     if (keyindex_get(&s->index, key, rev, &state)) {
-        (void)fetch_add(s, item_of(&state));
+        (void)mvcc_fetch_add(s, item_of(&state));
     }
 }
 
-void fetch_add_scan(struct mvcc_store *s, struct keyindex_iter *it, enum key_fields fields)
+void mvcc_fetch_add_scan(struct mvcc_store *s, struct keyindex_iter *it, enum key_fields fields)
 {
     struct keyview key;
     struct keystate state;
     for (int i = 0; i < FETCH_RECORDS_MAX && keyindex_iter_next_entry(it, &key); i++) {
         if (keyview_state_at(&key, it->at, &state) && key_needs_record(&key, &state, fields) &&
-            !fetch_add(s, item_of(&state))) {
+            !mvcc_fetch_add(s, item_of(&state))) {
             return;
         }
     }
@@ -151,7 +151,7 @@ void mvcc_fetch_clear(struct mvcc_fetch *f)
 
 /* ---- records ---- */
 
-int record_get(struct mvcc_store *s, struct mvcc_item item, struct backend_record *out)
+int mvcc_record_get(struct mvcc_store *s, struct mvcc_item item, struct backend_record *out)
 {
     struct mvcc_fetch *f = s->step.fetch;
     for (size_t i = 0; f != NULL && i < f->len; i++) {
@@ -165,15 +165,15 @@ int record_get(struct mvcc_store *s, struct mvcc_item item, struct backend_recor
         backend_record_get(s->opts.backend, (struct backend_rev){item.main, item.sub, false}, out);
     if (err == ERR_COLD && f != NULL) {
         mvcc_fetch_clear(f);
-        ensure(fetch_add(s, item));
+        ensure(mvcc_fetch_add(s, item));
     }
     return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
 }
 
-int record_decode(struct mvcc_store *s, const struct keystate *state, struct backend_record *out,
-                  struct wire_kv *out_kv)
+int mvcc_record_decode(struct mvcc_store *s, const struct keystate *state,
+                       struct backend_record *out, struct wire_kv *out_kv)
 {
-    int err = record_get(s, item_of(state), out);
+    int err = mvcc_record_get(s, item_of(state), out);
     if (err != 0) {
         return err;
     }

@@ -24,14 +24,14 @@ struct mvcc_store *mvcc_create(const struct mvcc_options *opts)
     s->opts.write_keys = opts->write_keys == 0 ? MVCC_STEP_WORK / WORK_CHANGE : opts->write_keys;
     s->opts.request_memory_max =
         opts->request_memory_max == 0 ? UINT64_MAX : opts->request_memory_max;
-    s->steps.txn = txn_create(s, true);
+    s->steps.txn = mvcc_txn_create(s, true);
     s->current_rev = 1;
     s->compact_rev = -1;
     s->scheduled_rev = -1;
     s->finished_rev = -1;
     keyindex_init(&s->index);
     list_init(&s->holds);
-    compact_init(s);
+    mvcc_compact_init(s);
     return s;
 }
 
@@ -43,7 +43,7 @@ void mvcc_destroy(struct mvcc_store *s)
     ensure(list_is_empty(&s->holds));
     ensure(s->unattached_hashes == 0);
     keyindex_deinit(&s->index);
-    compact_deinit(s);
+    mvcc_compact_deinit(s);
     mvcc_txn_destroy(s->steps.txn);
     ensure(s->charged_bytes == 0);
     mvcc_fetch_clear(&s->steps.fetch);
@@ -123,8 +123,8 @@ static void restore_begin(struct mvcc_store *s)
     ensure(s->unattached_hashes == 0);
     keyindex_deinit(&s->index);
     keyindex_init(&s->index);
-    compact_deinit(s);
-    compact_init(s);
+    mvcc_compact_deinit(s);
+    mvcc_compact_init(s);
     s->has_missing_leases = false;
     s->hashes_len = 0;
 }
@@ -147,7 +147,7 @@ static int restore_end(struct mvcc_store *s, int err, int64_t last_main, int64_t
     s->current_rev = s->current_rev > scheduled ? s->current_rev : scheduled;
     ensure(s->compact_rev <= s->current_rev);
     leases_attach(s);
-    compact_resume(s, scheduled);
+    mvcc_compact_resume(s, scheduled);
     return 0;
 }
 
@@ -156,7 +156,7 @@ int mvcc_restore(struct mvcc_store *s, const struct mvcc_source *records, int64_
 {
     int64_t last_main = 1;
     restore_begin(s);
-    int err = rebuild_from(&s->index, records, false, &last_main);
+    int err = mvcc_rebuild_from(&s->index, records, false, &last_main);
     return restore_end(s, err, last_main, finished, scheduled);
 }
 
@@ -166,7 +166,7 @@ struct mvcc_loader *mvcc_loader_create(struct env_disk *disk, const char *index_
 {
     struct mvcc_loader *r = mem_zalloc(sizeof(*r));
     keyindex_init(&r->index);
-    rebuild_init(&r->rebuild, &r->index, 1, false);
+    mvcc_rebuild_init(&r->rebuild, &r->index, 1, false);
     r->disk = disk;
     r->dir = index_dir != NULL ? mem_strdup(index_dir) : NULL;
     return r;
@@ -175,7 +175,7 @@ struct mvcc_loader *mvcc_loader_create(struct env_disk *disk, const char *index_
 void mvcc_loader_destroy(struct mvcc_loader *r)
 {
     if (r != NULL) {
-        rebuild_deinit(&r->rebuild);
+        mvcc_rebuild_deinit(&r->rebuild);
         keyindex_deinit(&r->index);
         mem_free(r->dir);
         mem_free(r);
@@ -201,9 +201,9 @@ void mvcc_loader_add_record(void *loader, const struct bolt_item *item)
     struct mvcc_loader *r = loader;
     ensure(r->loaded.rev == 0);
     if (item->is_bucket) {
-        rebuild_fail(&r->rebuild);
+        mvcc_rebuild_fail(&r->rebuild);
     } else {
-        rebuild_add(&r->rebuild, item->key, item->value);
+        mvcc_rebuild_add(&r->rebuild, item->key, item->value);
     }
 }
 
@@ -215,11 +215,11 @@ struct bolt_index_ref mvcc_loader_index_used(const struct mvcc_loader *r, int *o
     return r->loaded;
 }
 
-int restore_from_loader(struct mvcc_store *s, struct mvcc_loader *r, int64_t finished,
-                        int64_t scheduled)
+int mvcc_restore_from_loader(struct mvcc_store *s, struct mvcc_loader *r, int64_t finished,
+                             int64_t scheduled)
 {
     restore_begin(s);
-    int err = rebuild_finish(&r->rebuild);
+    int err = mvcc_rebuild_finish(&r->rebuild);
     if (err == 0) {
         struct keyindex empty = s->index;
         s->index = r->index;
@@ -257,7 +257,7 @@ bool mvcc_check_records(const struct mvcc_store *s, const struct mvcc_source *re
     /* During a compaction the index and the records differ in what it drops, so ignore that
      * part. */
     int64_t compacted = s->compaction.target >= 0 ? s->compact_rev : -1;
-    bool is_equal = rebuild_from(&x, records, false, &last_main) == 0 &&
+    bool is_equal = mvcc_rebuild_from(&x, records, false, &last_main) == 0 &&
                     keyindex_equal(&s->index, &x, compacted);
     keyindex_deinit(&x);
     return is_equal;

@@ -109,7 +109,8 @@ static int path_find(struct mvcc_txn *t)
 {
     for (; t->undecided != NULL; t->undecided = path_next_nested(t)) {
         bool holds;
-        int err = txn_compares_hold(t->store, t->undecided, t->before.rev, &t->compare, &holds);
+        int err =
+            mvcc_txn_compares_hold(t->store, t->undecided, t->before.rev, &t->compare, &holds);
         if (err != 0) {
             return err;
         }
@@ -141,7 +142,7 @@ static int branch_check(struct mvcc_txn *t, size_t at, bool checks_ranges)
         } else if (op->kind == WIRE_OP_RANGE && checks_ranges) {
             err = range_check(&t->before, &op->range);
         } else if (op->kind == WIRE_OP_PUT) {
-            err = write_txn_put_check(t->store, &op->put);
+            err = mvcc_write_txn_put_check(t->store, &op->put);
         }
     }
     return err;
@@ -169,7 +170,7 @@ static void plan_close(struct mvcc_txn *t)
 static void response_drop(struct mvcc_txn *t, int err)
 {
     plan_close(t);
-    txn_response_release(&t->response);
+    mvcc_txn_response_release(&t->response);
     t->response.body = NULL;
     t->response.err = err;
 }
@@ -206,7 +207,7 @@ static bool response_begin(struct mvcc_txn *t, enum wire_op_kind kind, int64_t r
     t->is_referenced = records.count > 0 && txn_response_should_reference(r, records.bytes);
     struct keysum referenced = t->is_referenced ? records : (struct keysum){0};
     uint64_t inner = header_field_size(rev) + bytes;
-    int err = txn_response_reserve(r, OP_PREFIX_MAX + inner - referenced.bytes, referenced);
+    int err = mvcc_txn_response_reserve(r, OP_PREFIX_MAX + inner - referenced.bytes, referenced);
     if (err != 0) {
         response_fail(t, err);
         return false;
@@ -234,7 +235,7 @@ static int64_t op_rev(const struct mvcc_txn *t)
 static int plan_open(struct mvcc_txn *t, const struct wire_range_req *req)
 {
     const struct read_snapshot now = {op_rev(t), t->before.compact_rev};
-    int err = plan_begin_at(t->store, req, &now, &t->plan);
+    int err = mvcc_plan_begin_at(t->store, req, &now, &t->plan);
     t->plan.is_chunked = true;
     return err;
 }
@@ -242,7 +243,7 @@ static int plan_open(struct mvcc_txn *t, const struct wire_range_req *req)
 static void plan_hint(struct mvcc_plan *p)
 {
     size_t i = p->item_at + 1;
-    while (i < p->items_len && fetch_add(p->store, p->items[i])) {
+    while (i < p->items_len && mvcc_fetch_add(p->store, p->items[i])) {
         i++;
     }
 }
@@ -270,7 +271,7 @@ static int plan_reference_one(struct mvcc_txn *t)
     struct mvcc_plan *p = &t->plan;
     struct txn_response *r = &t->response;
     r->oldest_rev = p->rev < r->oldest_rev ? p->rev : r->oldest_rev;
-    txn_response_reference(r, plan_take_item(p), p->is_prev_kvs);
+    mvcc_txn_response_reference(r, mvcc_plan_take_item(p), p->is_prev_kvs);
     t->store->counts.work += WORK_VISIT;
     return 0;
 }
@@ -304,7 +305,7 @@ static int range_begin(struct mvcc_txn *t, const struct wire_range_req *req)
     const struct mvcc_plan *p = &t->plan;
     int err = p->store == NULL ? plan_open(t, req) : 0;
     if (err == 0) {
-        err = plan_build(&t->plan);
+        err = mvcc_plan_build_step(&t->plan);
     }
     if (err_is_rpc(err)) {
         response_fail(t, err);
@@ -338,7 +339,7 @@ static void put_begin(struct mvcc_txn *t, const struct wire_put_req *req)
     struct keysum prev = has_prev ? keysum_of(req->key.len, state.len) : (struct keysum){0};
     t->has_op_begun = response_begin(t, WIRE_OP_PUT, t->store->txn_main, prev.bytes, prev);
     if (has_prev && t->has_op_begun && t->is_referenced) {
-        txn_response_reference(&t->response, item_of(&state), false);
+        mvcc_txn_response_reference(&t->response, item_of(&state), false);
     }
 }
 
@@ -347,13 +348,13 @@ static int put_run(struct mvcc_txn *t, const struct wire_put_req *req)
     if (t->response.body != NULL && !t->has_op_begun) {
         put_begin(t, req);
     }
-    return write_put(t->store, req, t->is_referenced ? NULL : t->response.body);
+    return mvcc_write_put(t->store, req, t->is_referenced ? NULL : t->response.body);
 }
 
 static void delete_begin(struct mvcc_txn *t, const struct wire_delete_req *req,
                          const struct keyrange *range)
 {
-    struct keysum sum = write_range_sum(t->store, range);
+    struct keysum sum = mvcc_write_range_sum(t->store, range);
     int64_t rev = sum.count > 0 ? t->store->txn_main : op_rev(t);
     uint64_t bytes = sum.count > 0 ? 1 + varint_len(sum.count) : 0;
     t->has_op_begun = true;
@@ -379,7 +380,7 @@ static int delete_run(struct mvcc_txn *t, const struct wire_delete_req *req)
     }
     int err = plan_emit(t);
     if (err == 0) {
-        err = write_delete(t->store, req->key, &t->deletes_left);
+        err = mvcc_write_delete(t->store, req->key, &t->deletes_left);
     }
     t->store->counts.deletes += err == 0;
     t->store->counts.ranges += err == 0 && req->prev_kv;
@@ -399,12 +400,12 @@ static void branch_enter(struct mvcc_txn *t, size_t at)
         t->response.head_len = t->response.literal_at = t->response.body->len;
         return;
     }
-    int err = txn_response_reserve(&t->response, OP_PREFIX_MAX, (struct keysum){0});
+    int err = mvcc_txn_response_reserve(&t->response, OP_PREFIX_MAX, (struct keysum){0});
     if (err != 0) {
         response_fail(t, err);
         return;
     }
-    t->path[at].start = txn_response_nested_begin(&t->response);
+    t->path[at].start = mvcc_txn_response_nested_begin(&t->response);
     buf_append_byte(t->response.body, TAG_HEADER); /* a nested Txn has an empty header */
     buf_append_byte(t->response.body, 0);
     wire_append_u64(t->response.body, FIELD_SUCCEEDED, t->path[at].has_succeeded);
@@ -413,7 +414,7 @@ static void branch_enter(struct mvcc_txn *t, size_t at)
 static void branch_leave(struct mvcc_txn *t, const struct branch *b)
 {
     if (t->response.body != NULL) {
-        txn_response_nested_end(&t->response, &b->start);
+        mvcc_txn_response_nested_end(&t->response, &b->start);
     }
     t->path_at = b->parent;
 }
@@ -438,12 +439,12 @@ static void ops_hint(struct mvcc_txn *t, const struct branch *b)
 {
     for (size_t i = b->op_at + 1; i < b->op_count && i <= b->op_at + FETCH_HINT_OPS; i++) {
         const struct wire_op *op = &b->ops[i];
-        if (op->kind == WIRE_OP_PUT && write_put_needs_record(&op->put, t->response.body)) {
-            fetch_add_key(t->store, op->put.key, op_rev(t));
+        if (op->kind == WIRE_OP_PUT && mvcc_write_put_needs_record(&op->put, t->response.body)) {
+            mvcc_fetch_add_key(t->store, op->put.key, op_rev(t));
         } else if (t->response.body != NULL && op->kind == WIRE_OP_RANGE) {
-            fetch_add_key(t->store, op->range.key, op_rev(t));
+            mvcc_fetch_add_key(t->store, op->range.key, op_rev(t));
         } else if (t->response.body != NULL && op->kind == WIRE_OP_DELETE && op->del.prev_kv) {
-            fetch_add_key(t->store, op->del.key, op_rev(t));
+            mvcc_fetch_add_key(t->store, op->del.key, op_rev(t));
         }
     }
 }
@@ -476,7 +477,7 @@ static int path_run(struct mvcc_txn *t)
 
 /* ---- lifecycle ---- */
 
-struct mvcc_txn *txn_create(struct mvcc_store *s, bool is_write)
+struct mvcc_txn *mvcc_txn_create(struct mvcc_store *s, bool is_write)
 {
     struct mvcc_txn *t = mem_zalloc(sizeof(*t));
     t->store = s;
@@ -492,7 +493,7 @@ void mvcc_txn_destroy(struct mvcc_txn *t)
         return;
     }
     plan_close(t);
-    txn_response_release(&t->response);
+    mvcc_txn_response_release(&t->response);
     mvcc_hold_remove(&t->hold);
     buf_deinit(&t->compare.key);
     mem_free(t->path);
@@ -525,7 +526,7 @@ static int txn_run(struct mvcc_txn *t)
             return err;
         }
         if (t->is_write) {
-            write_begin(t->store);
+            mvcc_write_begin(t->store);
         } else {
             t->store->counts.txns += t->path[0].op_count > 1;
         }
@@ -546,7 +547,7 @@ static struct mvcc_txn *apply_step_begin(struct mvcc_store *s, const struct wire
 {
     struct mvcc_txn *t = s->steps.txn;
     t->step_start_work = s->counts.work;
-    if (write_step_begin(s)) {
+    if (mvcc_write_step_begin(s)) {
         txn_begin(t, req, body, body != NULL ? s->steps.stream : NULL);
     } else if (body == NULL) {
         response_drop(t, ERR_RPC_CONTEXT_CANCELED);
@@ -559,25 +560,25 @@ static struct mvcc_txn *apply_step_begin(struct mvcc_store *s, const struct wire
 static int apply_step_end(struct mvcc_txn *t, const struct buf *body, int err)
 {
     t->work += t->store->counts.work - t->step_start_work;
-    if (write_step_end(t->store, err) != 0 || body == NULL) {
+    if (mvcc_write_step_end(t->store, err) != 0 || body == NULL) {
         return err;
     }
     if (t->response.body == NULL) {
         bool has_changes = t->store->current_rev > t->before.rev;
         return has_changes ? ERR_RPC_RESPONSE_DROPPED : t->response.err;
     }
-    txn_response_finish(&t->response);
-    txn_response_release(&t->response);
+    mvcc_txn_response_finish(&t->response);
+    mvcc_txn_response_release(&t->response);
     return 0;
 }
 
-int txn_apply_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body)
+int mvcc_txn_apply_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body)
 {
     struct mvcc_txn *t = apply_step_begin(s, NULL, body);
     if (s->txn_main == 0) {
-        write_begin(s);
+        mvcc_write_begin(s);
     }
-    int err = write_put_check(s, req);
+    int err = mvcc_write_put_check(s, req);
     if (err == 0) {
         err = put_run(t, req);
     }
@@ -594,7 +595,7 @@ int mvcc_apply_delete(struct mvcc_store *s, const struct wire_delete_req *req, s
 {
     struct mvcc_txn *t = apply_step_begin(s, NULL, body);
     if (!t->has_op_begun) {
-        write_begin(s);
+        mvcc_write_begin(s);
     }
     return apply_step_end(t, body, delete_run(t, req));
 }
@@ -621,7 +622,7 @@ static int64_t oldest_read(const struct mvcc_store *s, const struct wire_op *ops
 struct mvcc_txn *mvcc_txn_read_create(struct mvcc_store *s, const struct wire_txn_req *req,
                                       struct buf *body, struct mvcc_plan *stream)
 {
-    struct mvcc_txn *t = txn_create(s, false);
+    struct mvcc_txn *t = mvcc_txn_create(s, false);
     txn_begin(t, req, body, stream);
     /* The branch may be chosen several steps later, so both must stay readable. */
     int64_t oldest = oldest_read(s, req->success, req->success_count, s->current_rev);
@@ -631,13 +632,13 @@ struct mvcc_txn *mvcc_txn_read_create(struct mvcc_store *s, const struct wire_tx
 
 int mvcc_txn_read_step(struct mvcc_txn *t, struct mvcc_fetch *fetch, uint64_t work)
 {
-    step_begin(t->store, fetch, work);
-    int err = step_end(t->store, txn_run(t));
+    mvcc_step_begin(t->store, fetch, work);
+    int err = mvcc_step_end(t->store, txn_run(t));
     if (t->response.err != 0) {
         return t->response.err;
     }
     if (err == 0) {
-        txn_response_finish(&t->response);
+        mvcc_txn_response_finish(&t->response);
     }
     return err;
 }

@@ -84,6 +84,7 @@ enum { TXN_BRANCH_BUDGET = 4096 };
  *         nested Txns, starts with TXN_BRANCH_BUDGET.
  *
  * Returns TXN_EITHER for a VALUE compare or once the budget is exhausted. */
-enum txn_branch txn_branch(struct mvcc_store *s, const struct wire_txn_req *req, uint64_t *budget);
+enum txn_branch mvcc_txn_branch(struct mvcc_store *s, const struct wire_txn_req *req,
+                                uint64_t *budget);
 
 #endif

@@ -62,7 +62,7 @@ static int key_holds(struct mvcc_store *s, const struct wire_compare *c, const s
         return 0;
     }
     struct backend_record record;
-    int err = record_decode(s, state, &record, &kv);
+    int err = mvcc_record_decode(s, state, &record, &kv);
     if (err == 0) {
         *out = kv_holds(c, &kv);
         backend_record_release(&record);
@@ -100,7 +100,7 @@ static int compare_range(struct mvcc_store *s, const struct wire_compare *c, int
             err = key_holds(s, c, &key, &state, &holds);
         }
         if (err == ERR_COLD) {
-            fetch_add_scan(s, &it, fields_of(c));
+            mvcc_fetch_add_scan(s, &it, fields_of(c));
         }
         if (err != 0) {
             keyview_copy_key(&key, &cursor->key);
@@ -131,13 +131,13 @@ static void compares_hint(struct mvcc_store *s, const struct wire_txn_req *req, 
 {
     for (size_t i = from; i < req->compare_count && i < from + FETCH_HINT_OPS; i++) {
         if (req->compares[i].target == WIRE_COMPARE_VALUE) {
-            fetch_add_key(s, req->compares[i].key, rev);
+            mvcc_fetch_add_key(s, req->compares[i].key, rev);
         }
     }
 }
 
-int txn_compares_hold(struct mvcc_store *s, const struct wire_txn_req *req, int64_t rev,
-                      struct compare_cursor *cursor, bool *out)
+int mvcc_txn_compares_hold(struct mvcc_store *s, const struct wire_txn_req *req, int64_t rev,
+                           struct compare_cursor *cursor, bool *out)
 {
     bool holds = true;
     for (; holds && cursor->at < req->compare_count; cursor->at++) {
@@ -155,13 +155,14 @@ int txn_compares_hold(struct mvcc_store *s, const struct wire_txn_req *req, int6
     return 0;
 }
 
-enum txn_branch txn_branch(struct mvcc_store *s, const struct wire_txn_req *req, uint64_t *budget)
+enum txn_branch mvcc_txn_branch(struct mvcc_store *s, const struct wire_txn_req *req,
+                                uint64_t *budget)
 {
     struct compare_cursor cursor = {0};
     struct mvcc_fetch fetch = {0};
     bool holds = true;
     int err = 0;
-    step_begin(s, &fetch, *budget);
+    mvcc_step_begin(s, &fetch, *budget);
     for (size_t i = 0; err == 0 && holds && i < req->compare_count; i++) {
         const struct wire_compare *c = &req->compares[i];
         err = c->target == WIRE_COMPARE_VALUE ? ERR_AGAIN
@@ -169,7 +170,7 @@ enum txn_branch txn_branch(struct mvcc_store *s, const struct wire_txn_req *req,
     }
     *budget = step_is_spent(s) ? 0 : s->step.work_end - s->counts.work;
     buf_deinit(&cursor.key);
-    if (step_end(s, err) != 0) {
+    if (mvcc_step_end(s, err) != 0) {
         return TXN_EITHER;
     }
     return holds ? TXN_SUCCESS : TXN_FAILURE;

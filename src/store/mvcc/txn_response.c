@@ -8,14 +8,15 @@
 
 enum { FIELD_RESPONSES = 3 };
 
-int txn_response_reserve(struct txn_response *r, uint64_t copied_bytes, struct keysum referenced)
+int mvcc_txn_response_reserve(struct txn_response *r, uint64_t copied_bytes,
+                              struct keysum referenced)
 {
     uint64_t body_bytes = r->body->len + copied_bytes;
     if (body_bytes + r->referenced_bytes + referenced.bytes > LIMIT_RESPONSE_BYTES) {
         return ERR_RPC_RESPONSE_TOO_LARGE;
     }
     uint64_t item_bytes = (r->item_count + referenced.count) * sizeof(*r->items);
-    int err = memory_charge(r->store, &r->charged_bytes, body_bytes + item_bytes);
+    int err = mvcc_memory_charge(r->store, &r->charged_bytes, body_bytes + item_bytes);
     if (err != 0) {
         return err;
     }
@@ -37,7 +38,7 @@ static void literal_end(struct txn_response *r, bool precedes_prev_kvs)
     }
 }
 
-void txn_response_reference(struct txn_response *r, struct mvcc_item item, bool is_prev_kvs)
+void mvcc_txn_response_reference(struct txn_response *r, struct mvcc_item item, bool is_prev_kvs)
 {
     ensure(r->stream != NULL && item.main > 0);
     literal_end(r, is_prev_kvs);
@@ -45,12 +46,12 @@ void txn_response_reference(struct txn_response *r, struct mvcc_item item, bool 
     r->referenced_bytes += kvs_field_bytes(item.len);
 }
 
-struct txn_response_mark txn_response_nested_begin(struct txn_response *r)
+struct txn_response_mark mvcc_txn_response_nested_begin(struct txn_response *r)
 {
     return (struct txn_response_mark){r->body->len, r->item_count, r->referenced_bytes};
 }
 
-void txn_response_nested_end(struct txn_response *r, const struct txn_response_mark *mark)
+void mvcc_txn_response_nested_end(struct txn_response *r, const struct txn_response_mark *mark)
 {
     struct buf *body = r->body;
     size_t at = mark->body_at;
@@ -73,7 +74,7 @@ void txn_response_nested_end(struct txn_response *r, const struct txn_response_m
     r->store->counts.work += moved / WORK_COPY_BYTES;
 }
 
-void txn_response_finish(struct txn_response *r)
+void mvcc_txn_response_finish(struct txn_response *r)
 {
     if (r->stream == NULL || (r->item_count == 0 && r->body->len <= MVCC_RESPONSE_INLINE_BYTES)) {
         return;
@@ -103,7 +104,7 @@ void txn_response_finish(struct txn_response *r)
     r->charged_bytes = 0;
 }
 
-void txn_response_release(struct txn_response *r)
+void mvcc_txn_response_release(struct txn_response *r)
 {
     memory_release(r->store, &r->charged_bytes);
     if (r->item_count > 0) {

@@ -45,18 +45,18 @@ static inline bool txn_response_should_reference(const struct txn_response *r, u
 }
 
 /* Charges and reserves `copied_bytes` more in the body. `referenced` is the count and size of the
- * records that will only be referenced. Errors: ERR_RPC_RESPONSE_TOO_LARGE, those of memory_charge. */
-MUST_USE int txn_response_reserve(struct txn_response *r, uint64_t copied_bytes,
-                                  struct keysum referenced);
+ * records that will only be referenced. Errors: ERR_RPC_RESPONSE_TOO_LARGE, those of mvcc_memory_charge. */
+MUST_USE int mvcc_txn_response_reserve(struct txn_response *r, uint64_t copied_bytes,
+                                       struct keysum referenced);
 /* Appends a record by reference. It is field 3 if `is_prev_kvs`, and otherwise field 2. */
-void txn_response_reference(struct txn_response *r, struct mvcc_item item, bool is_prev_kvs);
+void mvcc_txn_response_reference(struct txn_response *r, struct mvcc_item item, bool is_prev_kvs);
 /* Marks the start of a nested TxnResponse. */
-struct txn_response_mark txn_response_nested_begin(struct txn_response *r);
+struct txn_response_mark mvcc_txn_response_nested_begin(struct txn_response *r);
 /* Wraps everything since `mark` as a ResponseOp, by inserting tags and lengths. */
-void txn_response_nested_end(struct txn_response *r, const struct txn_response_mark *mark);
+void mvcc_txn_response_nested_end(struct txn_response *r, const struct txn_response_mark *mark);
 /* Moves a complete response and its charge into r->stream, if it is large. */
-void txn_response_finish(struct txn_response *r);
+void mvcc_txn_response_finish(struct txn_response *r);
 /* Frees the items and releases the charge. */
-void txn_response_release(struct txn_response *r);
+void mvcc_txn_response_release(struct txn_response *r);
 
 #endif

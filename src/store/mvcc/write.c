@@ -27,9 +27,9 @@ static uint64_t op_count(const struct mvcc_store *s)
     return s->counts.ranges + s->counts.puts + s->counts.deletes;
 }
 
-bool write_step_begin(struct mvcc_store *s)
+bool mvcc_write_step_begin(struct mvcc_store *s)
 {
-    step_begin(s, &s->steps.fetch, (uint64_t)s->opts.write_keys * WORK_CHANGE);
+    mvcc_step_begin(s, &s->steps.fetch, (uint64_t)s->opts.write_keys * WORK_CHANGE);
     if (!s->steps.is_multistep) {
         backend_entry_begin(s->opts.backend);
     }
@@ -42,7 +42,7 @@ bool write_step_begin(struct mvcc_store *s)
     return false;
 }
 
-void write_begin(struct mvcc_store *s)
+void mvcc_write_begin(struct mvcc_store *s)
 {
     ensure(s->txn_main == 0);
     s->ops_at_begin = op_count(s);
@@ -75,7 +75,7 @@ static void write_end(struct mvcc_store *s)
     s->txn_sub = 0;
 }
 
-int write_step_end(struct mvcc_store *s, int err)
+int mvcc_write_step_end(struct mvcc_store *s, int err)
 {
     if (err != 0 && !err_is_rpc(err)) {
         write_suspend(s);
@@ -83,7 +83,7 @@ int write_step_end(struct mvcc_store *s, int err)
         ensure(err == 0 || s->txn_sub == 0); /* I2 */
         write_end(s);
     }
-    return step_end(s, err);
+    return mvcc_step_end(s, err);
 }
 
 struct mvcc_fetch *mvcc_write_fetch(struct mvcc_store *s)
@@ -151,8 +151,8 @@ static void lease_move(struct mvcc_store *s, struct slice key, int64_t from, int
     }
 }
 
-void write_put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice key,
-                   struct slice value, int64_t lease)
+void mvcc_write_put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice key,
+                        struct slice value, int64_t lease)
 {
     ensure(s->txn_main == s->current_rev + 1);
     const struct keyview *old = is_live(pos) ? &pos->view : NULL;
@@ -176,7 +176,7 @@ void write_put_one(struct mvcc_store *s, struct keyindex_pos *pos, struct slice 
     change_end(s, &event);
 }
 
-void write_delete_one(struct mvcc_store *s, struct keyindex_pos *pos)
+void mvcc_write_delete_one(struct mvcc_store *s, struct keyindex_pos *pos)
 {
     ensure(s->txn_main == s->current_rev + 1);
     keyindex_to_history(&s->index, pos);
@@ -198,7 +198,7 @@ void write_delete_one(struct mvcc_store *s, struct keyindex_pos *pos)
 
 /* ---- put ---- */
 
-bool write_put_needs_record(const struct wire_put_req *req, const struct buf *body)
+bool mvcc_write_put_needs_record(const struct wire_put_req *req, const struct buf *body)
 {
     return req->ignore_value || (req->prev_kv && body != NULL);
 }
@@ -217,7 +217,7 @@ static int key_check(const struct mvcc_store *s, const struct wire_put_req *req)
     return is_missing ? ERR_RPC_KEY_NOT_FOUND : 0;
 }
 
-int write_put_check(const struct mvcc_store *s, const struct wire_put_req *req)
+int mvcc_write_put_check(const struct mvcc_store *s, const struct wire_put_req *req)
 {
     int err = lease_check(s, req);
     if (err != 0) {
@@ -226,21 +226,21 @@ int write_put_check(const struct mvcc_store *s, const struct wire_put_req *req)
     return key_check(s, req);
 }
 
-int write_txn_put_check(const struct mvcc_store *s, const struct wire_put_req *req)
+int mvcc_write_txn_put_check(const struct mvcc_store *s, const struct wire_put_req *req)
 {
     int err = s->opts.compat->rules->txn_key_before_lease ? key_check(s, req) : 0;
     if (err != 0) {
         return err;
     }
-    return write_put_check(s, req);
+    return mvcc_write_put_check(s, req);
 }
 
-int write_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body)
+int mvcc_write_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body)
 {
     struct keyindex_pos pos;
     keyindex_find(&s->index, req->key, &pos);
     bool exists = is_live(&pos);
-    bool reads_record = exists && write_put_needs_record(req, body);
+    bool reads_record = exists && mvcc_write_put_needs_record(req, body);
     struct slice value = req->value;
     int64_t lease;
     if (req->ignore_lease) {
@@ -253,7 +253,7 @@ int write_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *
         struct keystate state;
         struct wire_kv old;
         ensure(keyview_state_at(&pos.view, KEYINDEX_NEWEST, &state));
-        int err = record_decode(s, &state, &record, &old);
+        int err = mvcc_record_decode(s, &state, &record, &old);
         if (err != 0) {
             return err;
         }
@@ -262,7 +262,7 @@ int write_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *
             wire_append_message(body, FIELD_PREV_KV, record.value);
         }
     }
-    write_put_one(s, &pos, req->key, value, lease);
+    mvcc_write_put_one(s, &pos, req->key, value, lease);
     s->counts.puts++;
     s->counts.ranges += req->prev_kv || req->ignore_value || req->ignore_lease;
     s->counts.put_bytes += req->key.len + value.len;
@@ -275,21 +275,21 @@ int write_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *
 int mvcc_apply_put(struct mvcc_store *s, const struct wire_put_req *req, struct buf *body)
 {
     if (req->prev_kv) {
-        return txn_apply_put(s, req, body);
+        return mvcc_txn_apply_put(s, req, body);
     }
-    if (write_step_begin(s)) {
-        write_begin(s);
+    if (mvcc_write_step_begin(s)) {
+        mvcc_write_begin(s);
     }
-    int err = write_put_check(s, req);
+    int err = mvcc_write_put_check(s, req);
     if (err == 0) {
-        err = write_put(s, req, body);
+        err = mvcc_write_put(s, req, body);
     }
-    return write_step_end(s, err);
+    return mvcc_write_step_end(s, err);
 }
 
 /* ---- delete ---- */
 
-struct keysum write_range_sum(const struct mvcc_store *s, const struct keyrange *r)
+struct keysum mvcc_write_range_sum(const struct mvcc_store *s, const struct keyrange *r)
 {
     if (!r->is_single) {
         return keyindex_sum(&s->index, r);
@@ -302,7 +302,7 @@ struct keysum write_range_sum(const struct mvcc_store *s, const struct keyrange 
 }
 
 /* The count ends the scan, so deleting a range again does not visit its tombstones. */
-int write_delete(struct mvcc_store *s, struct slice from, uint64_t *left)
+int mvcc_write_delete(struct mvcc_store *s, struct slice from, uint64_t *left)
 {
     struct buf *resume_key = &s->steps.key;
     struct keyindex_pos pos;
@@ -312,7 +312,7 @@ int write_delete(struct mvcc_store *s, struct slice from, uint64_t *left)
     ensure(keyindex_seek(&s->index, resume_key->len > 0 ? buf_slice(resume_key) : from, &pos));
     while (!step_is_spent(s)) {
         if (keyview_is_live(&pos.view)) {
-            write_delete_one(s, &pos);
+            mvcc_write_delete_one(s, &pos);
             (*left)--;
         } else {
             s->counts.work += WORK_VISIT;
@@ -338,7 +338,7 @@ static int lease_keys_delete(struct mvcc_store *s, int64_t lease_id)
         }
         keyindex_find(&s->index, lessor_key_at(l, lease_id, s->steps.op), &pos);
         if (is_live(&pos)) {
-            write_delete_one(s, &pos);
+            mvcc_write_delete_one(s, &pos);
         }
         s->counts.deletes++;
     }
@@ -350,11 +350,11 @@ int mvcc_apply_lease_revoke(struct mvcc_store *s, int64_t lease_id)
     if (!lessor_has(s->opts.lessor, lease_id)) {
         return ERR_RPC_LEASE_NOT_FOUND;
     }
-    if (write_step_begin(s)) {
-        write_begin(s);
+    if (mvcc_write_step_begin(s)) {
+        mvcc_write_begin(s);
         s->revoking_lease = lease_id;
     }
-    int err = write_step_end(s, lease_keys_delete(s, lease_id));
+    int err = mvcc_write_step_end(s, lease_keys_delete(s, lease_id));
     if (err != 0) {
         return err;
     }

@@ -46,7 +46,7 @@ static uint64_t delete_memory(uint64_t count, uint64_t key_bytes)
 static struct keysum deleted_sum(const struct mvcc_store *s, const struct wire_delete_req *req)
 {
     struct keyrange range = keyrange_make(req->key, req->range_end);
-    return write_range_sum(s, &range);
+    return mvcc_write_range_sum(s, &range);
 }
 
 uint64_t mvcc_tombstone_bytes(const struct mvcc_store *s, const struct wire_delete_req *req)
@@ -101,7 +101,7 @@ uint64_t mvcc_delete_write_bytes(const struct mvcc_store *s, const struct wire_d
 static uint64_t old_record_bytes(const struct mvcc_store *s, const struct wire_put_req *req)
 {
     struct keyrange r = keyrange_make(req->key, SLICE_NULL);
-    return write_range_sum(s, &r).bytes;
+    return mvcc_write_range_sum(s, &r).bytes;
 }
 
 /* ---- overlapping compares ---- */
@@ -193,7 +193,7 @@ static struct extent extent_of(struct estimate *e, struct slice key, struct slic
 {
     const struct keyindex *index = &e->store->index;
     struct keyrange r = keyrange_make(key, range_end);
-    struct extent x = {.live = write_range_sum(e->store, &r)};
+    struct extent x = {.live = mvcc_write_range_sum(e->store, &r)};
     if (!r.is_single && e->spanned <= ESTIMATE_SPAN_MAX) {
         uint64_t span = keyindex_span(index, &r, ESTIMATE_SPAN_MAX - e->spanned);
         e->spanned += span;

@@ -333,25 +333,24 @@ static void native_mode_prefers_flags_and_rejects_unknown_commands(void **state)
 static void chooses_the_help_width(void **state)
 {
     (void)state;
-    assert_int_equal(cli_wrap_width(0, NULL), 80);
-    assert_int_equal(cli_wrap_width(0, "60"), 60);
-    assert_int_equal(cli_wrap_width(132, "60"), 132);
-    assert_int_equal(cli_wrap_width(0, "60x"), 80);
-    assert_int_equal(cli_wrap_width(0, "-5"), 80);
-    assert_int_equal(cli_wrap_width(5, NULL), CLI_WIDTH_MIN);
-    assert_int_equal(cli_wrap_width(0, "99999999999999999999"), CLI_WIDTH_MAX);
+    assert_int_equal(wrap_width(0, NULL), 80);
+    assert_int_equal(wrap_width(0, "60"), 60);
+    assert_int_equal(wrap_width(132, "60"), 132);
+    assert_int_equal(wrap_width(0, "60x"), 80);
+    assert_int_equal(wrap_width(0, "-5"), 80);
+    assert_int_equal(wrap_width(5, NULL), CLI_WIDTH_MIN);
+    assert_int_equal(wrap_width(0, "99999999999999999999"), CLI_WIDTH_MAX);
 }
 
 static void wraps_text_and_examples(void **state)
 {
     (void)state;
     struct buf out = BUF_INIT;
-    cli_wrap_text(&out, "one two\nthree four five\n\n  TERM  six seven eight\nnine", 18);
+    wrap_text(&out, "one two\nthree four five\n\n  TERM  six seven eight\nnine", 18);
     assert_string_equal(buf_cstr(&out),
                         "one two three four\nfive\n\n  TERM  six seven\n        eight\nnine");
     buf_clear(&out);
-    cli_wrap_example(&out, "  # don't split any quotes\n  \n  tool put key 'a b c d' --lease=1",
-                     20);
+    wrap_example(&out, "  # don't split any quotes\n  \n  tool put key 'a b c d' --lease=1", 20);
     assert_string_equal(buf_cstr(&out), "  # don't split any\n  # quotes\n\n"
                                         "  tool put key \\\n    'a b c d' \\\n    --lease=1");
     buf_deinit(&out);

@@ -76,7 +76,7 @@ static void expect_store(struct world *w, struct keyindex *x, const struct bolt_
         }
         assert_int_equal(backend_rev_decode(key, &rev), 0);
     }
-    assert_int_equal(rebuild_from(x, &src, true, &last_main), 0);
+    assert_int_equal(mvcc_rebuild_from(x, &src, true, &last_main), 0);
     keyindex_check(x);
     assert_true(keyindex_equal(x, &w->store->index, -1));
 }

@@ -284,8 +284,8 @@ static void test_cost_covers_all_scans(void **state)
         .key = lo, .range_end = SLICE_LIT("a/03000"), .result = WIRE_GREATER};
     const struct wire_txn_req guess = {.compares = &wide, .compare_count = 1};
     uint64_t budget = TXN_BRANCH_BUDGET;
-    assert_int_equal(txn_branch(w.store, &guess, &budget), TXN_SUCCESS);
-    assert_int_equal(txn_branch(w.store, &guess, &budget), TXN_EITHER);
+    assert_int_equal(mvcc_txn_branch(w.store, &guess, &budget), TXN_SUCCESS);
+    assert_int_equal(mvcc_txn_branch(w.store, &guess, &budget), TXN_EITHER);
 
     /* Deleted keys are visited until they are compacted. */
     struct wire_delete_req del = {.key = lo, .range_end = hi};

@@ -50,7 +50,7 @@ enum {
     /* between progress messages while there is no recovery point */
     UPLOADER_PROGRESS_MS = 10000,
     UPLOADER_UNCONFIRMED_MS = 10000, /* until a standby stops waiting for its source */
-    UPLOADER_PASSIVE_MS = 30000,     /* between searches on a standby member */
+    UPLOADER_PASSIVE_MS = 30000,     /* between searches on an idle member */
     UPLOADER_CANDIDATES_MAX = 4,  /* timelines that are compared, of this cluster and of others */
     UPLOADER_HEAD_READS_MAX = 64, /* invalid objects that are skipped to find the head */
     UPLOADER_COMPARE_SEGMENTS = 1 << 17, /* the search for a shared revision ends beyond this */
@@ -68,7 +68,7 @@ enum {
 #define UPLOADER_COPY_NAME "tmp.image"
 
 enum uploader_state {
-    UPLOADER_STANDBY,        /* another member is the uploader */
+    UPLOADER_IDLE,           /* another member is the uploader */
     UPLOADER_LIST_TIMELINES, /* list the timelines */
     UPLOADER_LIST_CANDIDATE, /* list the objects of the candidate timeline */
     UPLOADER_READ_HEAD,      /* find its newest valid segment */
@@ -205,7 +205,7 @@ struct backup_uploader {
     struct uploader_pending_put upload;
     bool must_restart;      /* search for the timeline again at once */
     bool wants_restart;     /* the same, when no base backup is in progress */
-    uint64_t passive_ms;    /* earliest time for a standby member to identify its timeline */
+    uint64_t passive_ms;    /* earliest time for an idle member to identify its timeline */
     unsigned origin_waits;  /* retries while another member's new timeline has no origin object */
     unsigned segment_waits; /* the same, while it has no segment */
     uint64_t vanished_id;

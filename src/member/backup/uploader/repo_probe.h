@@ -3,7 +3,7 @@
  * Every member's periodic check of the repository: its identity, write access, and the timelines in
  * it.
  *
- * The probe runs on standby members too, so that a broken route is known before a failover. It also
+ * The probe runs on members that do not upload too, so that a broken route is known before a failover. It also
  * detects members that use separate local directories instead of one network file system, and a
  * restored copy of this cluster that writes to the same repository. Once per minute it makes these
  * requests, one at a time:

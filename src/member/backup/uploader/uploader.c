@@ -66,7 +66,7 @@ static void state_reset(struct backup_uploader *s)
     if (s->state == UPLOADER_WRITE_ORIGIN) {
         s->timeline_note[0] = '\0'; /* that timeline was not started */
     }
-    s->state = UPLOADER_STANDBY;
+    s->state = UPLOADER_IDLE;
     uploader_search_reset(s);
     s->must_restart = s->wants_restart = false;
     s->segment_waits = 0;
@@ -506,11 +506,10 @@ static void role_update(struct backup_uploader *s)
         s->backoff_ms = term != s->term ? 0 : s->backoff_ms;
         s->term = term;
         s->mvcc = mvcc;
-        s->state = term == 0 ? UPLOADER_STANDBY : UPLOADER_LIST_TIMELINES;
+        s->state = term == 0 ? UPLOADER_IDLE : UPLOADER_LIST_TIMELINES;
         s->point_ms = uploader_now_ms(s);
     }
-    if (s->state == UPLOADER_STANDBY && s->known.ids[0] == 0 &&
-        uploader_now_ms(s) >= s->passive_ms) {
+    if (s->state == UPLOADER_IDLE && s->known.ids[0] == 0 && uploader_now_ms(s) >= s->passive_ms) {
         s->state = UPLOADER_LIST_TIMELINES;
     }
 }
@@ -568,7 +567,7 @@ void uploader_step(struct backup_uploader *s)
     role_update(s);
     if (s->known.is_dirty && (!s->is_stopping || s->known.needs_distrust)) {
         uploader_known_save(s);
-    } else if (s->state != UPLOADER_STANDBY && uploader_now_ms(s) >= s->retry_ms) {
+    } else if (s->state != UPLOADER_IDLE && uploader_now_ms(s) >= s->retry_ms) {
         if (s->state == UPLOADER_ACTIVE) {
             active_step(s);
         } else if (!s->is_stopping && s->term != 0 && !s->has_read_clock) {
@@ -702,7 +701,7 @@ static uint64_t failing_for_ms(const struct backup_uploader *s)
 void backup_uploader_stats(const struct backup_uploader *s, struct backup_uploader_stats *out)
 {
     *out = s->stats;
-    out->is_uploading = s->state != UPLOADER_STANDBY && s->term != 0;
+    out->is_uploading = s->state != UPLOADER_IDLE && s->term != 0;
     out->timeline_note =
         uploader_now_ms(s) - s->timeline_note_ms < UPLOADER_NOTE_MS ? s->timeline_note : "";
     out->lacks_parent_writes = s->lacks_parent_writes;

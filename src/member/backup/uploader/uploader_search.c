@@ -12,13 +12,13 @@
  * known to have written the parent, was restored from it, shares records with it, or has replaced
  * its cluster on the same machines.
  *
- * A standby member that knows no timeline runs the same steps without writing. It then knows the
+ * An idle member that knows no timeline runs the same steps without writing. It then knows the
  * parent even if a compaction later removes the evidence.
  *
  * Invariants:
  * - The state changes only as state_set allows, or through a reset in uploader.c. In particular,
  *   nothing is written to a new timeline before its origin object was read back.
- * - A standby member neither creates nor continues a timeline.
+ * - An idle member neither creates nor continues a timeline.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -31,7 +31,7 @@ static bool is_transition(enum uploader_state from, enum uploader_state to)
 {
     bool picks_candidate = from == UPLOADER_LIST_TIMELINES || from == UPLOADER_COMPARE;
     switch (to) {
-    case UPLOADER_STANDBY: return from >= UPLOADER_LIST_TIMELINES && from <= UPLOADER_COMPARE;
+    case UPLOADER_IDLE: return from >= UPLOADER_LIST_TIMELINES && from <= UPLOADER_COMPARE;
     case UPLOADER_LIST_TIMELINES: return picks_candidate || from == UPLOADER_WRITE_ORIGIN;
     case UPLOADER_LIST_CANDIDATE:
     case UPLOADER_WRITE_ORIGIN: return picks_candidate;
@@ -65,7 +65,7 @@ static void passive_end(struct backup_uploader *s)
 {
     ensure(s->term == 0);
     uploader_search_reset(s);
-    state_set(s, UPLOADER_STANDBY);
+    state_set(s, UPLOADER_IDLE);
     s->passive_ms = uploader_now_ms(s) + UPLOADER_PASSIVE_MS;
 }
 
@@ -755,14 +755,14 @@ static void step(struct backup_uploader *s)
     case UPLOADER_COMPARE: uploader_compare(s); break;
     case UPLOADER_WRITE_ORIGIN: origin_step(s); break;
     case UPLOADER_CONFIRM_ORIGIN: uploader_origin_get(s, on_origin_confirmed); break;
-    case UPLOADER_STANDBY:
+    case UPLOADER_IDLE:
     case UPLOADER_ACTIVE: break;
     }
 }
 
 void uploader_search_run(struct backup_uploader *s)
 {
-    ensure(s->state != UPLOADER_STANDBY && s->state != UPLOADER_ACTIVE && !s->is_stopping);
+    ensure(s->state != UPLOADER_IDLE && s->state != UPLOADER_ACTIVE && !s->is_stopping);
     enum uploader_state before;
     if (s->search.has_failed) {
         passive_end(s);
