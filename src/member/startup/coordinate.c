@@ -418,6 +418,7 @@ static int fence_check(struct manual_restore *m)
 
 static int mark(struct manual_restore *m)
 {
+    ensure(m->facts.is_verified && m->facts.is_confirmed); /* M2 */
     int err = fence_check(m);
     if (err != 0) {
         return err;
@@ -478,6 +479,7 @@ static int markers_await(struct manual_restore *m)
 
 static int resolve(struct manual_restore *m)
 {
+    ensure(m->facts.are_all_marked && manual_is_undecided(m)); /* M3 */
     m->facts.is_resolved = true;
     /* The cluster is down now, so a repository that has failed before gets no second timeout. */
     int err =
@@ -552,6 +554,9 @@ static int stage(struct manual_restore *m)
 
 static int commit(struct manual_restore *m)
 {
+    ensure(m->facts.is_staged && m->facts.are_all_marked && m->facts.is_revision_recorded); /* M4 */
+    ensure(m->marker.start_revision >= start_revision_min(m));
+    ensure(manual_is_undecided(m)); /* M5 */
     int err = manual_record_stage(m);
     if (err != 0) {
         return err;

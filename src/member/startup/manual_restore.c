@@ -190,7 +190,7 @@ bool manual_is_undecided(const struct manual_restore *m)
 
 int manual_marker_save(struct manual_restore *m)
 {
-    ensure(m->lock != NULL);
+    ensure(m->lock != NULL && !m->options->is_dry_run); /* M1 */
     restore_markers_put(&m->st->markers, &m->marker);
     return restore_markers_save(&m->st->staging, &m->st->markers, m->st->error);
 }
@@ -433,6 +433,7 @@ static int server_await(struct manual_restore *m, bool is_marked)
 /* Cancels m->marker, an undecided restore of this machine. */
 static int undecided_cancel(struct manual_restore *m)
 {
+    ensure(m->marker.phase == RESTORE_UNDECIDED && m->marker.seed != 0); /* M5 */
     startup_discard(m->st);
     m->marker.phase = RESTORE_CANCELED;
     return manual_marker_save(m);

@@ -6,6 +6,14 @@
  * Each function may be killed at any point, and resumes when it is called again. It returns 0, or
  * ERR_* with the cause and the next step in `error`, which must be empty.
  *
+ * Invariants, all asserted:
+ * - M1: Markers are written only under the lock, and never in a dry run.
+ * - M2: The coordinator marks itself only after its source is verified and confirmed.
+ * - M3: The source becomes final only when every machine that is not excluded is marked.
+ * - M4: It commits only a staged member, whose start revision is above all that it has seen and is
+ *   recorded on every marked machine.
+ * - M5: Only an undecided restore is committed or canceled, and only by its coordinator.
+ *
  * Thread: main, outside any callback. The calls run the event loop.
  * See docs/internals/restore.md; sim/two_clusters.c.
  */

@@ -270,8 +270,41 @@ static int barrier_await(struct startup *st)
     return err == ERR_AGAIN ? keep_waiting(st) : err;
 }
 
+/* The invariants of startup.h. A wrong row of the decision must not destroy data. */
+static void action_check(const struct startup *st, enum startup_action action)
+{
+    const struct startup_facts *f = &st->facts;
+    bool is_marked = st->marker.cluster_id != 0;
+    switch (action) {
+    case STARTUP_INSTALL_RESTORE: ensure(st->marker.phase == RESTORE_COMMITTED); break; /* I2 */
+    case STARTUP_START:
+    case STARTUP_OPEN_STANDBY: ensure(!is_marked); break; /* I4 */
+    case STARTUP_CREATE:
+    case STARTUP_JOIN:
+    case STARTUP_SEED:
+    case STARTUP_BOOTSTRAP:
+    case STARTUP_AWAIT_BARRIER: ensure(!is_marked && !startup_has_data(f->state)); break; /* I5 */
+    case STARTUP_REQUEST_ADMISSION: ensure(!startup_has_data(f->state)); break;     /* I4, I5 */
+    case STARTUP_SET_ASIDE: ensure(f->identity == STARTUP_IDENTITY_REMOVED); break; /* I6 */
+    case STARTUP_LEAVE_OLD_CLUSTER:
+        ensure(is_marked && f->peers == STARTUP_PEERS_RUNNING); /* I6 */
+        break;
+    case STARTUP_RESYNC:
+        ensure(!is_marked && f->database != STARTUP_DATABASE_UNTRIED); /* I4, I7 */
+        ensure(!st->result->is_resynced && st->result->resync_err == 0);
+        break;
+    case STARTUP_OBSERVE:
+    case STARTUP_ASK_LIST:
+    case STARTUP_AWAIT_DATA:
+    case STARTUP_UPDATE_MARKER:
+    case STARTUP_WAIT:
+    case STARTUP_REFUSE: break;
+    }
+}
+
 static int perform(struct startup *st, enum startup_row row)
 {
+    action_check(st, startup_action_of(row));
     switch (startup_action_of(row)) {
     case STARTUP_OBSERVE: return startup_observe(st);
     case STARTUP_ASK_LIST: startup_list_ask(st); return 0;

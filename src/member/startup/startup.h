@@ -8,6 +8,12 @@
  *   and for at most 2 s.
  * - I2: It installs restored data only for a `cairnctl restore` that has committed.
  * - I3: A failed start leaves nothing behind that changes the next decision.
+ * - I4: A machine that a restore has marked never opens its old data.
+ * - I5: A cluster is created, joined or seeded only on a machine without data.
+ * - I6: Data is set aside only if its member was removed, or if a restore that is committed or
+ *   already runs replaces it.
+ * - I7: A start tries at most one resync, and only for a database that is known to be bad.
+ * run.c asserts I2 and I4 to I7 before each action.
  *
  * See docs/internals/startup.md; test/crash/startup_crash.c.
  */

@@ -439,7 +439,7 @@ bool standby_download_is_allowed(const struct standby *s)
 void standby_download_start(struct standby *s, const char *path, bool watches, bool is_automatic)
 {
     struct download *d = &s->download;
-    ensure(d->stage == DOWNLOAD_IDLE);
+    ensure(d->stage == DOWNLOAD_IDLE); /* S8 */
     standby_download_deinit(d);
     d->stage = DOWNLOAD_CHECKING;
     d->is_automatic = is_automatic;

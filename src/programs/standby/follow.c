@@ -190,7 +190,11 @@ static int on_overlap(void *arg, uint64_t digest)
 static int on_revision(void *arg, int64_t revision, struct buf *body)
 {
     struct standby *s = arg;
-    (void)revision;
+    const struct follow *f = &s->follow;
+    if (f->stage == FOLLOW_WATCHING) {
+        ensure(revision == f->assembler.complete_rev && !f->assembler.is_open); /* S2 */
+        ensure(f->is_verified && revision > f->start_rev);                      /* S3 */
+    }
     s->follow.stall_ms = STALL_MS;
     propose(s, body, body->len);
     return 0;
@@ -272,6 +276,7 @@ static void watch_start(struct standby *s, bool is_compacted)
         standby_history_broken(s, f->start_rev, false);
         return;
     }
+    ensure(f->stage != FOLLOW_WATCHING); /* S8 */
     f->stage = FOLLOW_WATCHING;
     f->is_verified = is_compacted && f->last_digest == 0; /* nothing can be compared */
     f->progress_ms = f->received_ms = env_mono_ms(s->env);

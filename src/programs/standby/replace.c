@@ -281,7 +281,7 @@ static void advance(struct standby *s)
     enum replace_stage next = stage_next(r);
     ensure(!r->job.is_busy && !r->request.is_busy);
     ensure(next != REPLACE_RESTARTING || standby_follow_is_off(s));
-    ensure(next != REPLACE_COMMITTING || (r->stage >= REPLACE_BUILDING && !r->has_failed));
+    ensure(next != REPLACE_COMMITTING || (r->stage >= REPLACE_BUILDING && !r->has_failed)); /* S6 */
     r->may_be_committed = r->stage == REPLACE_COMMITTING;
     r->job.err = r->request.as.req.err = 0;
     r->stage = next;

@@ -7,7 +7,18 @@
  *
  *     open -> start -> stop -> drain -> close
  *
- * Invariants S1 to S9 are in docs/internals/standby.md.
+ * Invariants; docs/internals/standby.md has their threats, defenses and tests:
+ * - S1: Revisions are stored without a gap or a duplicate.
+ * - S2: A revision is proposed and stored whole.
+ * - S3: Histories never mix: a watch's revisions are used only after its overlap was compared.
+ * - S4: Only the source creates revisions.
+ * - S5: The source is never changed.
+ * - S6: A promotion is atomic and final. It commits only a completely built directory.
+ * - S7: Clients never miss an event: a forced promotion starts above every known revision.
+ * - S8: The source is not harmed: one download and one following watch at a time.
+ * - S9: Users that are known to be stale get no keys.
+ * Apply enforces S1 and S4. This module asserts S2, S3 and S6 to S8.
+ *
  * Thread: main. See test/e2e/standby_test.py; test/unit/standby.
  */
 #ifndef STANDBY_STANDBY_H

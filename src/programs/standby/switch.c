@@ -122,7 +122,7 @@ static int copy_prepare(struct standby_switch *w, struct buf *error)
     } else if (w->state.start_rev == 0 && last > w->old_rev) {
         w->state.last_rev = w->old_rev = last; /* a lease expired before the view was taken */
     } else if (w->state.start_rev != 0) {
-        ensure(w->state.start_rev > last);
+        ensure(w->state.start_rev > last); /* S7 */
         w->conf.bump_revision = (uint64_t)(w->state.start_rev - last);
         w->conf.is_mark_compacted = true;
     }
