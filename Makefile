@@ -94,7 +94,7 @@ all: with-tests
 ## programs       build only the programs, without tests (half the time of all)
 programs: $(BUILD)/build.ninja
 	@$(optimize)
-	@ninja -C $(BUILD) -j $(JOBS) $(addprefix bin/,cairn cairnctl cairnutl etcd etcdctl etcdutl)
+	@ninja -C $(BUILD) -j $(JOBS) $(addprefix src/cmd/,cairn cairnctl cairnutl etcd etcdctl etcdutl)
 
 ## test-all       run what CI runs (.ci/run): test, then the slower suites (needs Go and root; about 20 minutes on two cores)
 test-all:
@@ -197,7 +197,7 @@ chaos-production:
 
 ## chaos-asan     run the same for 10 minutes under ASan and UBSan, without the memory limit
 chaos-asan: build-asan/build.ninja chaos-driver
-	@ninja -C build-asan -j $(JOBS) $(addprefix bin/,cairn cairnctl cairnutl)
+	@ninja -C build-asan -j $(JOBS) $(addprefix src/cmd/,cairn cairnctl cairnutl)
 	@$(run_chaos) -bin build-asan/bin -production -sanitized $(ARGS)
 
 ## chaos-dynamic  run chaos on build/bin, which adds the faults that need a preloaded library: wrong clocks and slow syncs
@@ -335,7 +335,7 @@ kube-schema:
 
 ## docs-reference regenerate docs/reference/ from the tables of flags, commands and metrics
 docs-reference: $(BUILD)/build.ninja
-	@ninja -C $(BUILD) -j $(JOBS) bin/cairn.1 src/programs/main/cairnctl.1 src/programs/main/cairnutl.1
+	@ninja -C $(BUILD) -j $(JOBS) src/cmd/cairn.1 src/cmd/cairnctl.1 src/cmd/cairnutl.1
 	@tools/docs_reference.py --build $(BUILD)
 
 ### Install and release
@@ -411,10 +411,10 @@ asan-programs: build-asan/build.ninja
 
 # The fuzz targets already compile most of the server with ASan and UBSan.
 asan-server-programs: fuzz-programs
-	@ninja -C build-fuzz-O0 -j $(JOBS) bin/cairn test/use_after_free
+	@ninja -C build-fuzz-O0 -j $(JOBS) src/cmd/cairn test/use_after_free
 
 tsan-programs: build-tsan/build.ninja
-	@ninja -C build-tsan -j $(JOBS) bin/cairn bin/cairnctl
+	@ninja -C build-tsan -j $(JOBS) src/cmd/cairn src/cmd/cairnctl
 
 tsan-all: build-tsan/build.ninja
 	@ninja -C build-tsan -j $(JOBS)
@@ -428,7 +428,7 @@ fuzz-programs: build-fuzz-O0/build.ninja
 
 # The server with link-time optimization, as the packages build it.
 whole: $(BUILD)-whole/build.ninja
-	@ninja -C $(BUILD)-whole -j $(JOBS) bin/cairn
+	@ninja -C $(BUILD)-whole -j $(JOBS) src/cmd/cairn
 
 $(BUILD)-whole/build.ninja: | deps
 	@$(SETUP) $(BUILD)-whole -Dtests=false -Dwhole_server=true

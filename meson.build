@@ -54,15 +54,17 @@ endif
 # (docs/internals/architecture.md); tools/layers.py enforces this.
 layers = {
   'common': ['base', 'env', 'wire', 'metrics', 'os'],
-  'network': ['tls', 'http', 'grpc', 'net', 'objstore'],
+  'network': ['tls', 'http', 'grpc', 'net', 'client', 'objstore'],
   'consensus': ['raft', 'replica', 'wal', 'snap'],
   'store': ['bolt', 'backend', 'schema', 'lease', 'auth', 'mvcc'],
   'member': ['usage', 'health', 'membership', 'apply', 'state_machine', 'core', 'driver', 'peer', 'service',
-    'httpapi', 'backup/restore', 'backup/repository', 'backup/recovery', 'backup/uploader', 'integrity', 'autopilot',
-    'node', 'startup'],
-  'programs': ['client', 'cli', 'kube', 'audit', 'tracing', 'standby', 'config', 'certificates', 'server', 'proxy', 'utl', 'ctl', 'main'],
+    'httpapi', 'backup/datadir', 'backup/repository', 'backup/reader', 'backup/uploader', 'integrity', 'autopilot',
+    'node', 'startup', 'restore', 'standby'],
+  'server': ['audit', 'tracing', 'config', 'certificates', 'process', 'proxy'],
+  'tools': ['cli', 'kube', 'utl', 'ctl'],
 }
 inc_paths = ['.']
+add_project_arguments('-fmacro-prefix-map=../src/cmd/=cmd/', language: 'c')
 foreach layer, modules : layers
   inc_paths += 'src' / layer
   # Makes __FILE__ in log lines module/file.c, independent of the build directory.
@@ -128,7 +130,7 @@ foreach layer, modules : layers
   endforeach
 endforeach
 
-subdir('bin')
+subdir('src/cmd')
 alias_target('installed', installed)
 
 foreach directory : ['sim', 'test']

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The console's API client. `cairnctl console` relays the calls with its own credentials; see src/programs/ctl/console.c.
+// The console's API client. `cairnctl console` relays the calls with its own credentials; see src/tools/ctl/doctor/console.c.
 // URLs are relative, because it serves everything below a secret path.
 
 const REQUEST_TIMEOUT_MS = 5000;

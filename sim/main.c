@@ -15,8 +15,8 @@
 
 #include "base/log.h"
 #include "driver/db_repair.h"
-#include "sim/op.h"
-#include "sim/scenario.h"
+#include "sim/clients/op.h"
+#include "sim/scenarios/scenario.h"
 
 struct args {
     uint64_t seed, count, steps;

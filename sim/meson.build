@@ -1,23 +1,23 @@
 # The simulated environment. Linked by test fixtures and the simulator, never by the product.
 sim_lib = static_library('cairn_sim',
-  files('blob.c', 'disk.c', 'disk_fault.c', 'disk_file.c', 'disk_dir.c', 'exec.c', 'net.c',
-    'world.c'),
+  files('world/blob.c', 'world/disk.c', 'world/disk_fault.c', 'world/disk_file.c', 'world/disk_dir.c', 'world/exec.c', 'world/net.c',
+    'world/world.c'),
   include_directories: inc, dependencies: [env_dep])
 sim_dep = declare_dependency(link_with: sim_lib, dependencies: [env_dep])
-bucket_lib = static_library('cairn_bucket', files('bucket.c'), include_directories: inc,
+bucket_lib = static_library('cairn_bucket', files('world/bucket.c'), include_directories: inc,
   dependencies: [sim_dep, objstore_dep])
 bucket_dep = declare_dependency(link_with: bucket_lib, dependencies: [sim_dep, objstore_dep])
 
 # The simulator, which runs complete members in that environment.
 if get_option('tests')
-  machine_deps = [bucket_dep, startup_dep, standby_dep, threads_dep]
+  machine_deps = [bucket_dep, restore_dep, standby_dep, threads_dep]
   machine_dep = declare_dependency(dependencies: machine_deps,
-    link_with: static_library('cairn_machine', files('machine.c', 'task.c'), include_directories: inc, dependencies: machine_deps))
-  simulator_sources = files('admin_request.c', 'auth_client.c', 'auth_model.c', 'snapshot_client.c', 'client.c', 'failover.c', 'faults.c', 'greedy_client.c', 'compat_version.c', 'main.c',
-    'model.c', 'op.c', 'op_auth.c', 'options.c', 'range_sort.c', 'db_checker.c', 'disk_rollback.c', 'authz.c', 'nospace_operator.c', 'quorum_loss.c', 'restore.c', 'corruption.c', 'run.c', 'scenario.c', 'backup_checker.c', 'backup_faults.c', 'slots.c', 'shutdown_checker.c',
-    'trace.c', 'state_checker.c', 'state_checker_auth.c', 'watch_client.c')
+    link_with: static_library('cairn_machine', files('world/machine.c', 'world/task.c'), include_directories: inc, dependencies: machine_deps))
+  simulator_sources = files('clients/admin_request.c', 'clients/auth_client.c', 'checkers/auth_model.c', 'clients/snapshot_client.c', 'clients/client.c', 'checkers/failover.c', 'scenarios/faults.c', 'clients/greedy_client.c', 'scenarios/compat_version.c', 'main.c',
+    'checkers/model.c', 'clients/op.c', 'clients/op_auth.c', 'options.c', 'checkers/range_sort.c', 'checkers/db_checker.c', 'scenarios/disk_rollback.c', 'checkers/authz.c', 'scenarios/nospace_operator.c', 'scenarios/quorum_loss.c', 'scenarios/restore.c', 'scenarios/corruption.c', 'run.c', 'scenarios/scenario.c', 'checkers/backup_checker.c', 'scenarios/backup_faults.c', 'slots.c', 'checkers/shutdown_checker.c',
+    'trace.c', 'checkers/state_checker.c', 'checkers/state_checker_auth.c', 'clients/watch_client.c')
   simulator = executable('simulator', simulator_sources, include_directories: inc,
-    dependencies: [machine_dep, restore_dep])
+    dependencies: [machine_dep, backup_datadir_dep])
 
   # Seeds 1 to 50 run in `make test`, and the suite `sim` in CI. tools/run_tests.py --list names the tiers of the others.
   foreach first : range(1, 200, 25)
@@ -36,20 +36,20 @@ if get_option('tests')
 
   # The simulation of --join. `make sim-join` runs more wipes.
   self_replace = executable('self_replace',
-    files('self_replace.c', 'self_replace_checker.c'),
+    files('scenarios/self_replace.c', 'checkers/self_replace_checker.c'),
     include_directories: inc, dependencies: machine_dep)
   test('sim-join', self_replace, args: ['--wipes', '20', '--twice'], suite: 'sim', timeout: 1200)
   test('sim-join-more', self_replace, args: ['--wipes', '100', '--twice'], suite: 'sim-scenarios', timeout: 1200)
 
   # Mistakes with two clusters. `make sim-join` runs more seeds.
-  two_clusters = executable('two_clusters', files('two_clusters.c', 'two_clusters_returns.c'), include_directories: inc, dependencies: machine_dep)
+  two_clusters = executable('two_clusters', files('scenarios/two_clusters.c', 'scenarios/two_clusters_returns.c'), include_directories: inc, dependencies: machine_dep)
   test('sim-two-clusters', two_clusters, args: ['--count', '25'], suite: 'sim', timeout: 1200)
   test('sim-restores', two_clusters, args: ['--restores', '--count', '25'], suite: 'sim', timeout: 1200)
   test('sim-returns', two_clusters, args: ['--returns', '--count', '12'], suite: 'sim', timeout: 1200)
   test('sim-coordinator-rejoins', two_clusters, args: ['--restores', '--seed', '978'], suite: 'sim', timeout: 1200)
 
   # The simulation of a standby. `make sim-standby` runs more seeds.
-  sim_standby = executable('standby', files('standby.c', 'standby_checker.c'),
+  sim_standby = executable('standby', files('scenarios/standby.c', 'checkers/standby_checker.c'),
     include_directories: inc, dependencies: machine_dep)
   test('sim-standby', sim_standby, args: ['--count', '20', '--twice'], suite: 'sim', timeout: 1200)
 endif

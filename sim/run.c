@@ -5,7 +5,7 @@
 #include <stdarg.h>
 
 #include "core/internal.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 struct run *run_create(const struct run_options *o, FILE *out)
 {

@@ -28,10 +28,10 @@
 
 #include "base/map.h"
 #include "base/prng.h"
-#include "sim/auth_model.h"
-#include "sim/machine.h"
-#include "sim/model.h"
-#include "sim/sim.h"
+#include "sim/checkers/auth_model.h"
+#include "sim/world/machine.h"
+#include "sim/checkers/model.h"
+#include "sim/world/sim.h"
 
 enum {
     RUN_SLOTS_MAX = 7,

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Member slots: starts, stops and crashes members (sim/machine.h).
+ * Member slots: starts, stops and crashes members (sim/world/machine.h).
  */
 #include <inttypes.h>
 
@@ -8,7 +8,7 @@
 #include "base/limits.h"
 #include "core/internal.h"
 #include "driver/resync_marker.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 #include "sim/run.h"
 
 /* Sized so that a base backup has several pieces, but not hundreds. */

@@ -24,8 +24,8 @@ import test_record
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 PAGES = ROOT / 'docs' / 'reference'
-MAN_PAGES = {'cairn': 'bin/cairn.1', 'cairnctl': 'src/programs/main/cairnctl.1',
-             'cairnutl': 'src/programs/main/cairnutl.1'}
+MAN_PAGES = {'cairn': 'src/cmd/cairn.1', 'cairnctl': 'src/cmd/cairnctl.1',
+             'cairnutl': 'src/cmd/cairnutl.1'}
 WIDTH = 120
 STRING = r'"(?:[^"\\]|\\.)*"'
 MARKED = re.compile(r'^(<!-- begin ([\w-]+):[^\n]*-->\n).*?^(<!-- end \2 -->)$', re.M | re.S)
@@ -81,7 +81,7 @@ def found(items, what):
 
 
 def flags():
-    return [Flag(*row) for row in rows('src/programs/config/flags.def', 'FLAG')]
+    return [Flag(*row) for row in rows('src/server/config/flags.def', 'FLAG')]
 
 
 def metrics():
@@ -146,7 +146,7 @@ def flag_entry(f, is_own):
 
 def flags_section(_build):
     """Lists Cairn's own groups first. As in flag_is_extension(), its own flags are the rows after --help."""
-    titles = dict(re.findall(r'\[FLAG_GROUP_(\w+)\] = "([^"]+)"', source('src/programs/config/flags_help.c')))
+    titles = dict(re.findall(r'\[FLAG_GROUP_(\w+)\] = "([^"]+)"', source('src/server/config/flags_help.c')))
     every = flags()
     first_own = [f.id for f in every].index('HELP') + 1
     out = []
@@ -159,13 +159,13 @@ def flags_section(_build):
 
 
 def gates_section(_build):
-    gates = re.findall(r'\{"(\w+)", (true|false), (true|false)\}', source('src/programs/config/feature_gates.c'))
+    gates = re.findall(r'\{"(\w+)", (true|false), (true|false)\}', source('src/server/config/feature_gates.c'))
     return [table(['Gate', 'Stage', 'Default'], [[f'`{name}`', 'beta' if is_beta == 'true' else 'alpha', f'`{default}`']
                                                  for name, is_beta, default in found(gates, 'feature gates')])]
 
 
 def deprecated_section(_build):
-    text = source('src/programs/config/flags_deprecated.c')
+    text = source('src/server/config/flags_deprecated.c')
     names = {f.id: f.name for f in flags()}
     pairs = [(old, names[new]) for old, new in re.findall(r'\{"([\w-]+)",\s*FLAG_ID_(\w+)', text)]
     pairs += [(f'experimental-{old}', names[new]) for old, new in re.findall(r'RENAMED\(\s*"([\w-]+)",\s*(\w+)', text)]
@@ -265,7 +265,7 @@ def probes_section(_build):
 
 def readme_table(module):
     """Returns the table of differences in a module's README, which is kept next to the code and its tests."""
-    text = (ROOT / 'src/programs' / module / 'README.md').read_text()
+    text = next(ROOT.glob(f'src/*/{module}/README.md')).read_text()
     tables = re.findall(r'^## [^\n]*differences[^\n]*\n(?:[^|#\n][^\n]*\n|\n)*((?:\|[^\n]*\n)+)', text, re.M | re.I)
     header, _, body = found(tables, f'table of differences for {module}')[0].partition('\n')
     return [f'| {header[2].upper()}{header[3:]}\n{body.rstrip()}']

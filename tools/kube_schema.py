@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""make kube-schema: writes src/programs/kube/schema.def from the Go modules k8s.io/api and k8s.io/apimachinery.
+"""make kube-schema: writes src/tools/kube/schema.def from the Go modules k8s.io/api and k8s.io/apimachinery.
 
 The .proto files give the number and the type of each field. The Go structs give its JSON name, and whether JSON omits it.
 Go is needed only to download the modules.
@@ -10,7 +10,7 @@ import pathlib
 import re
 import subprocess
 
-OUTPUT = pathlib.Path(__file__).resolve().parent.parent / 'src/programs/kube/schema.def'
+OUTPUT = pathlib.Path(__file__).resolve().parent.parent / 'src/tools/kube/schema.def'
 VERSIONS = ('0.34.3', '0.37.0')  # the older one supplies kinds and fields that have been removed
 SCALARS = {'string': 'STRING', 'bytes': 'BYTES', 'bool': 'BOOL', 'int32': 'INT', 'int64': 'INT'}
 # Messages whose JSON form is not an object of their fields.

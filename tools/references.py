@@ -23,7 +23,7 @@ HEADING = re.compile(r'architecture\.md`?, ([A-Z][^.;:)|,]+)')
 PATH = re.compile(r'(?<![\w./<-])((?:src|test|sim|docs|tools|api|contrib)/[\w./-]*\w)(?![\w*{<])')
 # Examples, paths in other projects, and build outputs.
 NOT_PATHS = re.compile(r'^(src/[ab]$|src/main\.rs$|src/main/java|sim/simulator$|'
-                       r'src/programs/main/\w+\.1$|test/fuzz/corpus/TARGET$)')
+                       r'src/cmd/\w+\.1$|test/fuzz/corpus/TARGET$)')
 TEXT = ('.c', '.h', '.md', '.py', '.sh', '.def', '.proto', '.build', '.txt')
 
 

@@ -28,7 +28,7 @@ def output(*cmd):
 
 def libraries(build):
     """Returns the paths of the system archives that the programs are linked with."""
-    text = output('ninja', '-C', build, '-t', 'commands', 'bin/cairn', 'bin/cairnctl', 'bin/cairnutl')
+    text = output('ninja', '-C', build, '-t', 'commands', 'src/cmd/cairn', 'src/cmd/cairnctl', 'src/cmd/cairnutl')
     links = [line for line in text.splitlines() if '-static-pie' in line]
     names = set(ALWAYS)
     for line in links:

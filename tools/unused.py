@@ -26,7 +26,7 @@ HEADERS = {
 FOR_TESTS = {'auth_tokens_count', 'client_quota_table_used', 'err_name', 'json_route_at', 'json_route_count',
              'lessor_next_expiry_ms', 'mvcc_restore', 'prng_chance', 'raft_log_entries', 'raft_log_term', 'tcpproxy_count'}
 INVARIANT_CHECK = re.compile(r'_check(_records)?$')
-PASTED = re.compile(r'print_(auth_status|role_list|user_list)')  # ctl/call.h calls print_##name
+PASTED = re.compile(r'print_(auth_status|role_list|user_list)')  # ctl/etcd/call.h calls print_##name
 COMMENT = re.compile(r'/\*.*?\*/|//[^\n]*', re.S)
 DECLARED = re.compile(r'^(?!static|typedef|#|extern "C"|return|else)[A-Za-z][\w \t*]*?[ *](\w+)\([^;{]*\)\s*'
                       r'(?:PRINTF_LIKE\([^)]*\)\s*)?;', re.M)

@@ -19,7 +19,7 @@
  *
  * These variables apply to every case in the program.
  *
- * Thread: single-threaded. See sim/disk.h, and test/crash/selftest.c for an example.
+ * Thread: single-threaded. See sim/world/disk.h, and test/crash/selftest.c for an example.
  */
 #ifndef CRASH_CRASH_H
 #define CRASH_CRASH_H
@@ -27,7 +27,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 enum { CRASH_SEEDS_DEFAULT = 4, CRASH_PRINT_MAX = 5 };
 

@@ -15,7 +15,7 @@
 
 #include "cluster_fixture.h"
 #include "crash.h"
-#include "backup/restore/offline_member.h"
+#include "backup/datadir/offline_member.h"
 
 enum { KEYS = 40 };
 

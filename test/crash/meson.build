@@ -14,19 +14,19 @@ foreach group : ['basic', 'files', 'compact', 'misc', 'double', 'mutants', 'cut'
 endforeach
 
 install_crash = executable('install_crash', 'install_crash.c', link_whole: cluster_fixture_lib,
-  include_directories: crash_test_inc, dependencies: [crash_dep, driver_dep, restore_dep])
+  include_directories: crash_test_inc, dependencies: [crash_dep, driver_dep, backup_datadir_dep])
 foreach group : ['once', 'again', 'cut']
   test('crash-install-' + group, install_crash, args: group, suite: 'crash', timeout: 900)
 endforeach
 
 restore_crash = executable('restore_crash', 'restore_crash.c', link_whole: member_fixture_lib,
-  include_directories: crash_test_inc, dependencies: [crash_dep, node_dep, restore_dep])
+  include_directories: crash_test_inc, dependencies: [crash_dep, node_dep, backup_datadir_dep])
 foreach group : ['new', 'volumes', 'cut', 'errors', 'alarms']
   test('crash-restore-' + group, restore_crash, args: group, suite: 'crash', timeout: 300)
 endforeach
 
 staging_crash = executable('staging_crash', 'staging_crash.c', link_whole: member_fixture_lib,
-  include_directories: crash_test_inc, dependencies: [crash_dep, node_dep, restore_dep])
+  include_directories: crash_test_inc, dependencies: [crash_dep, node_dep, backup_datadir_dep])
 foreach group : ['inside', 'outside', 'cut']
   test('crash-staging-' + group, staging_crash, args: group, suite: 'crash', timeout: 300)
 endforeach

@@ -14,7 +14,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "backup/restore/restore.h"
+#include "backup/datadir/restore.h"
 #include "crash.h"
 #include "member_fixture.h"
 #include "schema/schema.h"

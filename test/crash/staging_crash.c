@@ -13,7 +13,7 @@
 
 #include "crash.h"
 #include "member_fixture.h"
-#include "backup/restore/staging.h"
+#include "backup/datadir/staging.h"
 #include "wal/wal.h"
 
 enum { FILE_BYTES_MAX = 1 << 24 };

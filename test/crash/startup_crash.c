@@ -14,9 +14,9 @@
 #include "base/log.h"
 #include "core/components.h"
 #include "mvcc/mvcc.h"
-#include "sim/bucket.h"
-#include "sim/disk.h"
-#include "sim/machine.h"
+#include "sim/world/bucket.h"
+#include "sim/world/disk.h"
+#include "sim/world/machine.h"
 #include "wal/wal.h"
 
 enum { START_MS = 120000, WRITE_MS = 15000, PUTS = 12 };

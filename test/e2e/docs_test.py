@@ -139,7 +139,7 @@ def test_http_endpoints_match_the_handler_tables():
     peer |= in_source(r'\.prefix = "(/[^"]+)"', 'member/peer/handlers.c', 'member/startup/handlers.c')
     peer -= {'/cairn/'} | client - {'/version'}
     assert peer == paths('Peer port'), peer ^ paths('Peer port')
-    assert in_source(r'\.prefix = "(/[^"]+)"', 'programs/proxy/http_handlers.c') == paths('gRPC proxy')
+    assert in_source(r'\.prefix = "(/[^"]+)"', 'server/proxy/http_handlers.c') == paths('gRPC proxy')
 
 
 def test_http_endpoints_are_served_on_the_documented_ports(t):
@@ -160,7 +160,7 @@ def test_exit_codes(t):
     s = t.server().start()
     cases = {0: ['get', 'absent'], 1: ['get', 'a', '--rev', '1000'], 2: ['lease', 'list', '--endpoints='], 3: ['txn'],
              4: ['get', 'a', '--order', 'sideways'], 5: ['snapshot', 'save', 'no/such/directory'], 128: ['put']}
-    defined = {int(code) for code in in_source(r'CLI_RC_\w+ = (\d+)', 'programs/cli/failure.h')}
+    defined = {int(code) for code in in_source(r'CLI_RC_\w+ = (\d+)', 'tools/cli/failure.h')}
     assert set(cases) == defined == documented('cairnctl and cairnutl')
     for code, args in cases.items():
         endpoints = [] if '--endpoints=' in args else ['--endpoints', s.endpoint]

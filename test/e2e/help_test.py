@@ -91,7 +91,7 @@ def test_every_command_has_a_valid_example(t):
 
 def test_man_pages_have_the_examples(t):
     for tool in TOOLS:
-        page = (t.build / 'src/programs/main' / f'{tool}.1').read_text().replace('\\-', '-')
+        page = (t.build / 'src/cmd' / f'{tool}.1').read_text().replace('\\-', '-')
         sections = page.split('\n.SS ')[1:]
         assert len(sections) == sum(not subcommands(t, c) for c in commands(t, (tool,)))
         assert [s.split('\n')[0] for s in sections if '\nExamples:\n' not in s] == []

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests that machines with --join act only on their own disk and cluster. sim/two_clusters.c has more accidents."""
+"""Tests that machines with --join act only on their own disk and cluster. sim/scenarios/two_clusters.c has more accidents."""
 import shutil
 import socket
 

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests every row of src/programs/cli/removed.def, and the upgrade of a cluster that uses removed features."""
+"""Tests every row of src/server/config/removed.def, and the upgrade of a cluster that uses removed features."""
 import re
 
 import pytest
@@ -9,7 +9,7 @@ from cairn_test import ROOT
 from join import JoinCluster, Writers
 from shell_restore import lose_all
 
-TABLE = (ROOT / 'src/programs/cli/removed.def').read_text()
+TABLE = (ROOT / 'src/server/config/removed.def').read_text()
 COMMANDS = dict(re.findall(r'^REMOVED_COMMAND\("(.*)",\s+"(.*)"\)', TABLE, re.M))
 SETTINGS = re.findall(r'^REMOVED_SETTING\("(.*?)"', TABLE, re.M)
 

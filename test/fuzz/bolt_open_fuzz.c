@@ -10,7 +10,7 @@
 #include "base/hash.h"
 #include "bolt/internal.h"
 #include "bolt/whole_file.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -16,7 +16,7 @@
 #include "base/log.h"
 #include "net/internal.h"
 #include "proxy/proxy.h"
-#include "sim/sim.h"
+#include "sim/world/sim.h"
 
 enum {
     INPUT_MAX = 256 << 10,

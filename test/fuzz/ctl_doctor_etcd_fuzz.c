@@ -7,7 +7,7 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "ctl/doctor_etcd.h"
+#include "ctl/doctor/doctor_etcd.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

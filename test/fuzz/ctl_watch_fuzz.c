@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "ctl/watch_req.h"
+#include "ctl/etcd/watch_req.h"
 #include "lines.h"
 
 enum { EXPANSION_MAX = 3 }; /* an invalid UTF-8 byte becomes U+FFFD */

@@ -3,8 +3,8 @@
  * Fuzzes the parser of the status that a restoring member serves to the others, and that of the
  * restore markers and the replacement record. All must round-trip.
  */
-#include "backup/restore/marker.h"
-#include "backup/restore/replacement.h"
+#include "backup/datadir/marker.h"
+#include "backup/datadir/replacement.h"
 #include "base/err.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

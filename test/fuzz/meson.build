@@ -6,7 +6,7 @@ if get_option('fuzz')
     'backup_cms': [backup_repository_dep, crypto_dep], 'backup_name': [backup_repository_dep], 'backup_object': [backup_repository_dep],
     'backup_origin': [backup_repository_dep], 'backup_seal': [backup_repository_dep], 'backup_status': [backup_uploader_dep],
     'bolt_open': [bolt_dep, sim_dep], 'bolt_page': [bolt_dep],
-    'ctl_config': [ctl_dep], 'ctl_doctor_etcd': [ctl_dep], 'ctl_txn': [ctl_pure_dep], 'ctl_watch': [ctl_pure_dep],
+    'ctl_config': [ctl_all_dep], 'ctl_doctor_etcd': [ctl_all_dep], 'ctl_txn': [ctl_all_dep], 'ctl_watch': [ctl_all_dep],
     'gateway_json': [httpapi_json_dep],
     'gocompat': [base_dep], 'kube': [kube_dep], 'grpc_frame': [grpc_dep], 'hpack': [http_dep], 'http1': [http_dep],
     'hpack_diff': [http_dep, nghttp2_dep], 'http2_diff': [http_dep, nghttp2_dep],
@@ -24,13 +24,13 @@ if get_option('fuzz')
     'v2json': [membership_dep, schema_dep, backend_dep], 'wal_open': [wal_dep],
     'watch_req': [wire_dep, proto_dep], 'websocket': [httpapi_json_dep],
     'wire_raft_request': [wire_dep], 'wire_pb': [wire_dep, proto_dep], 'wire_txn': [wire_dep, proto_dep],
-    'yaml_config': [server_dep],
+    'yaml_config': [process_dep],
   }
   # Additional sources from test/lib.
   fuzz_extra = {
     'auth_copy': files('../lib/fakedb.c'),
     'backup_cms': files('../lib/certs.c', '../lib/memfs.c'),
-    'standby': files('../lib/fake_backend.c', '../../src/programs/standby/assemble.c'),
+    'standby': files('../lib/fake_backend.c', '../../src/member/standby/assemble.c'),
     'tls_feed': files('../lib/certs.c', '../lib/memfs.c'),
   }
   foreach name, deps : fuzz_targets

@@ -9,7 +9,7 @@
 #include "peer/endpoints.h"
 #include "peer/peer.h"
 #include "net/server.h"
-#include "sim/sim.h"
+#include "sim/world/sim.h"
 
 static int on_message(void *arg, const struct raft_message *m)
 {

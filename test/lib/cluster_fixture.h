@@ -21,8 +21,8 @@
 
 #include "base/prng.h"
 #include "driver/driver.h"
-#include "sim/disk.h"
-#include "sim/sim.h"
+#include "sim/world/disk.h"
+#include "sim/world/sim.h"
 
 enum { CF_MEMBERS_MAX = 7 };
 

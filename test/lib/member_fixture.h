@@ -17,8 +17,8 @@
 #define MEMBER_FIXTURE_H
 
 #include "node/node.h"
-#include "sim/disk.h"
-#include "sim/sim.h"
+#include "sim/world/disk.h"
+#include "sim/world/sim.h"
 
 enum { MEMBER_BURST_MAX = 64 };
 

@@ -3,7 +3,7 @@
  * Minimal in-memory env_disk for unit tests.
  *
  * Tests can inspect and corrupt files, inject errors and limit the free space. Locks conflict
- * between open files, as OFD locks do. Writes are durable immediately; use sim/disk.h to simulate
+ * between open files, as OFD locks do. Writes are durable immediately; use sim/world/disk.h to simulate
  * power failures.
  */
 #ifndef TEST_MEMFS_H

@@ -20,7 +20,7 @@
  * G2  A report causes at most one pre-vote.
  * G3  A report never delays the regular election timeout.
  *
- * See docs/internals/consensus.md; sim/failover.c.
+ * See docs/internals/consensus.md; sim/checkers/failover.c.
  */
 #include "raft/internal.h"
 

@@ -157,7 +157,7 @@ struct driver_config {
  * points to must outlive the driver.
  *
  * On failure, `error` explains the error and what to do. ERR_DATABASE means that the database is
- * corrupt and a peer's copy may help (integrity/corrupt_db_replace.h). */
+ * corrupt and a peer's copy may help (integrity/corrupt_db_replace.h), so the caller adds the advice. */
 MUST_USE int driver_open(const struct driver_config *config, struct driver **out,
                          struct buf *error);
 /* Starts the timers and the background jobs. Before this call, the driver may only be inspected or

@@ -16,7 +16,7 @@
  * without a transfer, and requests at most DB_RESYNC_TRANSFERS_MAX transfers. After a failure, the
  * database is unchanged or as R2 of integrity/corrupt_db_replace.h describes.
  *
- * Thread: main. See docs/how-to/repair-corruption.md; sim/corruption.c;
+ * Thread: main. See docs/how-to/repair-corruption.md; sim/scenarios/corruption.c;
  * test/e2e/db_resync_test.py.
  */
 #ifndef INTEGRITY_DB_RESYNC_H

@@ -62,7 +62,7 @@ struct machine_status {
     uint64_t nonce;       /* of the waiting process; 0 in an unattended restore of 0.4.0 */
     struct slice token;   /* of the staged new cluster; empty: none */
     struct slice problem; /* why the machine must not be part of a new cluster; empty: it may */
-    struct slice markers; /* backup/restore/marker.h */
+    struct slice markers; /* backup/datadir/marker.h */
     /* With MACHINE_STATUS_NOT_EMPTY. plan.members is the list of a marked machine. */
     bool is_marked; /* a marker keeps its member from running */
     bool has_data;
@@ -71,7 +71,7 @@ struct machine_status {
     struct slice voters, learners; /* from machine_status_members_append */
     struct restore_machine machine;
     /* Only if `machine` is reported. */
-    struct slice replacement;        /* backup/restore/replacement.h */
+    struct slice replacement;        /* backup/datadir/replacement.h */
     bool is_replaced;                /* that record has stopped its member */
     bool is_unusable;                /* its member cannot run on its data */
     bool accepts_writes;             /* its member has a leader, and no CORRUPT alarm */

@@ -7,7 +7,7 @@
 
 #include "node/node.h"
 #include "autopilot/autopilot.h"
-#include "backup/restore/replacement.h"
+#include "backup/datadir/replacement.h"
 #include "backup/uploader/agent.h"
 #include "integrity/hash_check_runner.h"
 #include "integrity/divergence_check.h"

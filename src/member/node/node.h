@@ -32,7 +32,7 @@
 
 #include "auth/token.h"
 #include "backup/repository/types.h"
-#include "backup/restore/marker.h"
+#include "backup/datadir/marker.h"
 #include "driver/driver.h"
 #include "httpapi/httpapi.h"
 #include "base/strv.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Stops a member whose cluster a restore has replaced (backup/restore/replacement.h).
+ * Stops a member whose cluster a restore has replaced (backup/datadir/replacement.h).
  *
  * The startup asks the machines of --join once. After that, the member asks each of them until it
  * has answered, and again whenever it is not a connected peer. A stopped member keeps asking, so that

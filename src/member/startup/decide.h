@@ -23,7 +23,7 @@ enum startup_database {
     STARTUP_DATABASE_UNUSABLE, /* opening it has failed */
 };
 
-/* The effect of a restore marker (backup/restore/marker.h). */
+/* The effect of a restore marker (backup/datadir/marker.h). */
 enum startup_marker {
     STARTUP_UNMARKED, /* also if the data belongs to the marker's cluster */
     STARTUP_MARKED,

@@ -8,7 +8,7 @@
 #ifndef STARTUP_IDENTITY_H
 #define STARTUP_IDENTITY_H
 
-#include "backup/restore/staging.h"
+#include "backup/datadir/staging.h"
 
 enum startup_identity {
     STARTUP_IDENTITY_UNKNOWN, /* unreadable, in use, or it has not received the member list */

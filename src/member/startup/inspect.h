@@ -10,7 +10,7 @@
 #ifndef STARTUP_INSPECT_H
 #define STARTUP_INSPECT_H
 
-#include "backup/restore/staging.h"
+#include "backup/datadir/staging.h"
 
 enum startup_state {
     STARTUP_EMPTY,

@@ -9,8 +9,8 @@
  */
 #include <inttypes.h>
 
-#include "backup/restore/offline_member.h"
-#include "backup/restore/replacement.h"
+#include "backup/datadir/offline_member.h"
+#include "backup/datadir/replacement.h"
 #include "base/log.h"
 #include "startup/internal.h"
 #include "wal/wal.h"

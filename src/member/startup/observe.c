@@ -3,7 +3,7 @@
  * Collects what the decision needs about a machine without data: the repository and the peers.
  */
 
-#include "backup/recovery/restored_cluster.h"
+#include "backup/reader/restored_cluster.h"
 #include "membership/initial_cluster.h"
 #include "startup/internal.h"
 

@@ -20,7 +20,7 @@
 #ifndef STARTUP_STARTUP_H
 #define STARTUP_STARTUP_H
 
-#include "backup/recovery/fetch.h"
+#include "backup/reader/fetch.h"
 #include "node/node.h"
 #include "startup/identity.h"
 #include "startup/inspect.h"

@@ -2,7 +2,7 @@
  *
  * Asynchronous client for the object store that holds backups: put, get, list and remove.
  *
- * The implementations are file.c (a directory), s3.c and the simulator's faulty sim/bucket.c. Real
+ * The implementations are file.c (a directory), s3.c and the simulator's faulty sim/world/bucket.c. Real
  * stores can hang, return stale results and need credentials. The caller sees only an error code
  * and a message, and decides whether to retry. Objects are immutable.
  *

@@ -13,7 +13,7 @@
 #include <cmocka.h>
 
 #include "apply/apply.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 enum { SELF = 0xabc, NOW_MS = 1000, PUT_BASE_COST = 256 };
 

@@ -7,7 +7,7 @@
 #define TEST_APPLY_AUTH_FIXTURE_H
 
 #include "apply/apply.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 #define HASH "JDJhJDA0JA==" /* base64 of "$2a$04$" */
 

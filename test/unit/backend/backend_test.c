@@ -17,7 +17,7 @@
 #include "base/limits.h"
 #include "bolt/page.h"
 #include "bolt/whole_file.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 static const char *const buckets[] = {"key", "meta", "users"};
 

@@ -14,7 +14,7 @@
 
 #include "backend/backend.h"
 #include "base/prng.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 enum { CHANGES_MAX = 20000, KEYS = 8, VIEWS = 3, STEPS = 700, VALUE_MAX = 900, BATCH_OPS = 40 };
 

@@ -18,7 +18,7 @@
 #include "base/rate_limiter.h"
 #include "bolt/shrink.h"
 #include "bolt/whole_file.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 enum {
     RECORDS = 4000,

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "backup/restore/restore.h"
+#include "backup/datadir/restore.h"
 #include "base/log.h"
 #include "core/db_access.h"
 #include "mvcc/offline_reader.h"

@@ -13,10 +13,10 @@
 
 #include <cmocka.h>
 
-#include "backup/recovery/fetch.h"
+#include "backup/reader/fetch.h"
 #include "backup/uploader/agent_internal.h"
 #include "member_fixture.h"
-#include "sim/bucket.h"
+#include "sim/world/bucket.h"
 
 enum { AGE_DAY_S = 24 * 3600, AGE_INTERVAL_S = 4, AGE_PIECES = 64 };
 #define AGE_DEFAULT_RETENTION "7d,30d,12w,12m"

@@ -17,7 +17,7 @@
 
 #include <cmocka.h>
 
-#include "backup/recovery/db_builder.h"
+#include "backup/reader/db_builder.h"
 #include "backup/repository/base_backup.h"
 #include "backup/repository/change_log.h"
 #include "base/err.h"
@@ -26,7 +26,7 @@
 #include "mvcc/hash.h"
 #include "mvcc/offline_reader.h"
 #include "schema/schema.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 #include "wire/kv.h"
 
 enum { KEYS = 12, CHANGES_MAX = 4000, OBJECTS_MAX = 512, LEASES = 4, MEMBER = 3 };

@@ -4,7 +4,7 @@
  * more than a page of segments per day.
  */
 #include "backup/repository/lister.h"
-#include "sim/bucket.h"
+#include "sim/world/bucket.h"
 #include "test/unit/objstore/bed.h"
 
 enum { DAYS = 12, PER_DAY = 1440, STEP_S = BACKUP_DAY_S / PER_DAY, PIECES = 3 };

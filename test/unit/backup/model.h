@@ -17,12 +17,12 @@
 #include <cmocka.h>
 
 #include "backup/uploader/agent_internal.h"
-#include "backup/recovery/restored_cluster.h"
-#include "backup/recovery/fetch_internal.h"
+#include "backup/reader/restored_cluster.h"
+#include "backup/reader/fetch_internal.h"
 #include "base/prng.h"
 #include "certs.h"
 #include "member_fixture.h"
-#include "sim/bucket.h"
+#include "sim/world/bucket.h"
 
 enum { MODEL_INTERVAL_S = 4, MODEL_STATES_MAX = 1024, MODEL_KEYS = 6, MODEL_PERIODS_MAX = 128 };
 

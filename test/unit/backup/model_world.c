@@ -8,7 +8,7 @@
 #include "backup/uploader/internal.h"
 #include "base/err.h"
 #include "model.h"
-#include "backup/restore/restore.h"
+#include "backup/datadir/restore.h"
 #include "schema/schema.h"
 
 enum { STEPS = 90, SETTLE_MS = 45000, PIECE_BYTES = 16384, HOUR_MS = 3600000 };

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "backup/restore/new_cluster.h"
+#include "backup/datadir/new_cluster.h"
 
 static uint64_t id_of(const char *members, const char *point, const char *name)
 {

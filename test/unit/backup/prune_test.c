@@ -11,7 +11,7 @@
 #include "backup/uploader/repo_probe.h"
 #include "backup/uploader/prune.h"
 #include "base/err.h"
-#include "sim/bucket.h"
+#include "sim/world/bucket.h"
 #include "test/unit/objstore/bed.h"
 
 enum { DAY_S = 24 * 3600, PIECES = 3 };

@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "backup/repository/timeline.h"
-#include "backup/restore/replacement.h"
+#include "backup/datadir/replacement.h"
 #include "base/err.h"
 
 /* Cluster b began at revision 0x100 and time 0x50, and has replaced a. Then c has replaced both. */

@@ -18,7 +18,7 @@
 #include <cmocka.h>
 
 #include "backup/repository/timeline.h"
-#include "backup/recovery/restored_cluster.h"
+#include "backup/reader/restored_cluster.h"
 #include "base/err.h"
 
 static const struct backup_timeline timeline_name = {1, 7};

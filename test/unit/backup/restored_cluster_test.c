@@ -10,10 +10,10 @@
 
 #include <cmocka.h>
 
-#include "backup/recovery/restored_cluster.h"
-#include "backup/recovery/fetch_internal.h"
+#include "backup/reader/restored_cluster.h"
+#include "backup/reader/fetch_internal.h"
 #include "base/err.h"
-#include "sim/bucket.h"
+#include "sim/world/bucket.h"
 
 #define G INT64_C(1000000000)
 

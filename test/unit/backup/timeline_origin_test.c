@@ -11,7 +11,7 @@
 
 #include "backup/repository/timeline.h"
 #include "backup/repository/timeline_origin.h"
-#include "backup/recovery/restored_cluster.h"
+#include "backup/reader/restored_cluster.h"
 #include "base/err.h"
 
 static void origin_round_trips_as_json(void **state)

@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-#include "backup/recovery/fetch.h"
+#include "backup/reader/fetch.h"
 #include "backup/uploader/internal.h"
 #include "base/err.h"
 #include "base/thread_role.h"
@@ -25,9 +25,9 @@
 #include "env/data_dir.h"
 #include "schema/schema.h"
 #include "backup/uploader/agent_internal.h"
-#include "backup/recovery/fetch_internal.h"
+#include "backup/reader/fetch_internal.h"
 #include "bolt/whole_file.h"
-#include "sim/bucket.h"
+#include "sim/world/bucket.h"
 
 enum { KEYS = 9, STATES_MAX = 4096, INTERVAL_MS = 4000, POINTS = 10 };
 enum { PIECE_BYTES = 4096, STEP_MS = 100 };

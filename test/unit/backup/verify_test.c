@@ -17,13 +17,13 @@
 #include <cmocka.h>
 
 #include "backup/uploader/agent_internal.h"
-#include "backup/recovery/fetch.h"
-#include "backup/recovery/fetch_internal.h"
+#include "backup/reader/fetch.h"
+#include "backup/reader/fetch_internal.h"
 #include "backup/uploader/internal.h"
 #include "base/err.h"
 #include "base/prng.h"
 #include "member_fixture.h"
-#include "sim/bucket.h"
+#include "sim/world/bucket.h"
 
 enum { INTERVAL_MS = 4000, IDLE_MS = 4 * INTERVAL_MS, NAMES_MAX = 256, PIECE_BYTES = 16384 };
 

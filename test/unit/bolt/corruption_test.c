@@ -16,7 +16,7 @@
 #include "bolt/bolt.h"
 #include "bolt/internal.h"
 #include "bolt/whole_file.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 enum { FLIPS = 1000 };
 

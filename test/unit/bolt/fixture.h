@@ -19,7 +19,7 @@
 #include "bolt/internal.h"
 #include "bolt/shrink.h"
 #include "bolt/whole_file.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 /* Opens the database, creating it unless `read_only`. `error` may be NULL. */
 static inline int fixture_open(struct sim_disk *d, bool read_only, uint32_t page_size,

@@ -17,7 +17,7 @@
 #include "bolt/bolt.h"
 #include "bolt/shrink.h"
 #include "bolt/whole_file.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 enum { KEYS = 400, BUCKETS = 3, STEPS = 6000, READERS_MAX = 4 };
 

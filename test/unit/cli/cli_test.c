@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "cli/cli.h"
-#include "cli/wrap.h"
+#include "base/wrap.h"
 
 static int run_nothing(struct cli_ctx *ctx)
 {

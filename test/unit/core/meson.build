@@ -12,7 +12,7 @@ foreach name : ['auth', 'cluster', 'db_repair', 'disk_stall', 'lease', 'leader_c
     dependencies: core_test_deps), suite: 'unit', timeout: 300)
 endforeach
 test('core_wal_replay', executable('core_wal_replay_test', 'wal_replay_test.c', link_whole: cluster_fixture_lib,
-  include_directories: core_test_inc, dependencies: [core_test_deps, restore_dep]), suite: 'unit', timeout: 300)
+  include_directories: core_test_inc, dependencies: [core_test_deps, backup_datadir_dep]), suite: 'unit', timeout: 300)
 
 # The core leaves all I/O to the driver: it may not link against env, wal, snap or os.
 test('core_link', find_program('link_test.py'),

@@ -772,7 +772,6 @@ static void f5_missing_received_database_fails_the_start(void **state)
     assert_int_equal(d->ops->unlink(d, path), 0);
     assert_int_equal(mf_start(&m), ERR_DATABASE);
     assert_non_null(strstr(m.text, "does not match with snapshot"));
-    assert_non_null(strstr(m.text, "replace the member"));
     assert_int_equal(mf_start(&m), ERR_DATABASE); /* the failed start changed nothing */
 }
 

@@ -14,7 +14,7 @@
 
 #include "cluster_fixture.h"
 #include "driver/wal_replay.h"
-#include "backup/restore/offline_member.h"
+#include "backup/datadir/offline_member.h"
 
 enum { RUN_MS = 100000, PUTS = 60, SEEDS = 25 };
 

@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "base/err.h"
-#include "ctl/doctor.h"
+#include "ctl/doctor/doctor.h"
 
 #define SEE "          See docs/troubleshooting/doctor.md#"
 

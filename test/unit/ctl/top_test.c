@@ -12,7 +12,7 @@
 #include <cmocka.h>
 
 #include "cli/print_text.h"
-#include "ctl/top.h"
+#include "ctl/cluster/top.h"
 
 enum { ROWS = 3 };
 #define SECOND UINT64_C(1000000000)

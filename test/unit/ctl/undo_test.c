@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "base/err.h"
-#include "ctl/undo.h"
+#include "ctl/backup/undo.h"
 
 static void glob_patterns_match(void **state)
 {

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "cli/failure.h"
-#include "ctl/watch_req.h"
+#include "ctl/etcd/watch_req.h"
 
 struct row {
     const char *line;

@@ -14,8 +14,8 @@
 #include <cmocka.h>
 
 #include "node/node.h"
-#include "sim/disk.h"
-#include "sim/sim.h"
+#include "sim/world/disk.h"
+#include "sim/world/sim.h"
 
 #define CLUSTER_DB "d/member/snap/db"
 

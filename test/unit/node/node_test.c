@@ -22,8 +22,8 @@
 #include "bolt/page.h"
 #include "bolt/walk.h"
 #include "bolt/whole_file.h"
-#include "sim/disk.h"
-#include "sim/sim.h"
+#include "sim/world/disk.h"
+#include "sim/world/sim.h"
 
 enum { MEMBERS = 3, RUN_MS = 60000, ELECTION_MS = 1000, PUTS = 20 };
 

@@ -12,8 +12,8 @@
 #include <cmocka.h>
 
 #include "objstore/objstore.h"
-#include "sim/disk.h"
-#include "sim/sim.h"
+#include "sim/world/disk.h"
+#include "sim/world/sim.h"
 
 struct bed {
     struct env *env;

@@ -10,7 +10,7 @@
 #define OBJSTORE_FAKE_S3_H
 
 #include "net/server.h"
-#include "sim/bucket.h"
+#include "sim/world/bucket.h"
 
 #define FAKE_S3_ACCESS "AKIDEXAMPLE"
 #define FAKE_S3_SECRET "wJalrXUtnFEMI/HUSH"

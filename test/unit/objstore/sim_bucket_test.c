@@ -5,7 +5,7 @@
  */
 #include <stdio.h>
 
-#include "sim/bucket.h"
+#include "sim/world/bucket.h"
 #include "test/unit/objstore/bed.h"
 
 static struct bed *bed;

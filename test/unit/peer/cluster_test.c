@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "sim/sim.h"
+#include "sim/world/sim.h"
 #include "test/lib/peer_node.h"
 
 enum { NODES = 4, CLUSTER_ID = 0xc1, HANG_MS = 120000 };

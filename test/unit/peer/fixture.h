@@ -10,7 +10,7 @@
 #include "peer/endpoints.h"
 #include "peer/peer.h"
 #include "net/server.h"
-#include "sim/sim.h"
+#include "sim/world/sim.h"
 
 enum { RAW_MAX = 512 };
 

@@ -14,7 +14,7 @@
 #include "base/bytes.h"
 #include "base/limits.h"
 #include "peer/frame.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 #include "test/unit/peer/fixture.h"
 
 static void post(struct peer_fixture *b, struct raw_conn *r, const char *path, struct slice body,

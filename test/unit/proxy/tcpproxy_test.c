@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "proxy/tcpproxy.h"
-#include "sim/sim.h"
+#include "sim/world/sim.h"
 
 enum { ENDS_MAX = 8, RETRY_MS = 1000, WINDOW = 1000 };
 

@@ -14,7 +14,7 @@
 #include "auth/password.h"
 #include "base/base64.h"
 #include "fixture.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 static struct sim_disk *disk;
 static struct backend *backend;

@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 
-#include "sim/auth_model.h"
+#include "sim/checkers/auth_model.h"
 #include "test/unit/sim/tests.h"
 
 #define HASH "JDJhJDA0JA==" /* base64 of "$2a$04$" */

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "base/prng.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 #include "test/unit/sim/tests.h"
 
 static struct env_file *must_open(struct sim_disk *d, const char *path, unsigned flags)

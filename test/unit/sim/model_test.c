@@ -8,7 +8,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 
-#include "sim/model.h"
+#include "sim/checkers/model.h"
 #include "test/unit/sim/tests.h"
 
 static struct model *model;

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "base/prng.h"
-#include "sim/sim.h"
+#include "sim/world/sim.h"
 #include "test/unit/sim/tests.h"
 
 struct end {

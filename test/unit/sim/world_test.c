@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "base/prng.h"
-#include "sim/disk.h"
-#include "sim/sim.h"
+#include "sim/world/disk.h"
+#include "sim/world/sim.h"
 #include "test/unit/sim/tests.h"
 
 static char trace[4096];

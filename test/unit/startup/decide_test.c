@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "script.h"
-#include "startup/coordinator_decide.h"
+#include "restore/coordinator_decide.h"
 #include "startup/decide.h"
 
 /* ---- the golden script ---- */

@@ -13,7 +13,7 @@
 
 #include "base/strv.h"
 #include "state_machine/state_machine.h"
-#include "sim/disk.h"
+#include "sim/world/disk.h"
 
 enum { SELF = 7, TERM = 3, FAR_MS = 100000 };
 

@@ -16,7 +16,7 @@
 
 #include "utl/utl.h"
 #include "bolt/meta.h"
-#include "backup/restore/restore.h"
+#include "backup/datadir/restore.h"
 #include "os/os.h"
 #include "snap/snap.h"
 #include "wal/wal.h"

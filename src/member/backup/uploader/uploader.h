@@ -41,7 +41,7 @@
  * thread may hang, and a view waiting there would keep free pages from being reused.
  * See docs/how-to/continuous-backup.md; docs/reference/backup-format.md;
  * test/unit/backup/uploader_test.c;
- * sim/backup_checker.c, sim/backup_faults.c.
+ * sim/checkers/backup_checker.c, sim/scenarios/backup_faults.c.
  */
 #ifndef BACKUP_UPLOADER_UPLOADER_H
 #define BACKUP_UPLOADER_UPLOADER_H

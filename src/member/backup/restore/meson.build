@@ -1,5 +1,0 @@
-restore_lib = static_library('cairn_restore', files('staging.c', 'target_dir.c', 'restore.c', 'new_cluster.c', 'offline_member.c',
-    'marker.c', 'replacement.c', 'member_copy.c'),
-  include_directories: inc, dependencies: [membership_dep, backend_dep, snap_dep, wal_dep])
-restore_dep = declare_dependency(link_with: restore_lib, include_directories: inc,
-  dependencies: [membership_dep, backend_dep, snap_dep, wal_dep])

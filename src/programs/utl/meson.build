@@ -1,6 +1,0 @@
-utl_deps = [cli_dep, commit_dep, os_dep, backup_recovery_dep, restore_dep, node_dep]
-utl_lib = static_library('cairn_utl',
-  files('cmds.c', 'db.c', 'defrag.c', 'migrate.c', 'plain_log.c', 'recover.c', 'restore.c'),
-  include_directories: inc, dependencies: utl_deps)
-utl_dep = declare_dependency(link_with: utl_lib, include_directories: inc,
-  dependencies: utl_deps)

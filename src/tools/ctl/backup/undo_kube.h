@@ -1,0 +1,48 @@
+/* SPDX-License-Identifier: Apache-2.0
+ *
+ * Orders the steps of an undo plan for Kubernetes, and finds what cannot come back. It does no I/O.
+ *
+ * Controllers react to each object as it appears, so the objects are written in stages:
+ *
+ * 1. Objects that own nothing and have no owner in the plan, such as Secrets and volume claims.
+ * 2. Owners, and then each level of dependents. The garbage collector deletes an object whose owner
+ *    it has not seen.
+ * 3. Endpoints, EndpointSlices and IPAddresses. Their controllers would remove them while the pods or
+ *    the Service are missing.
+ * 4. Namespaces. Until a namespace exists, kube-apiserver rejects every create and update in it, so no
+ *    controller can replace a dependent that is still to come.
+ * 5. Objects that such a namespace owns.
+ *
+ * Thread: any. Tests: test/e2e/backup_undo_test.py, test/interop/kube_undelete_test.py.
+ */
+#ifndef CTL_BACKUP_UNDO_KUBE_H
+#define CTL_BACKUP_UNDO_KUBE_H
+
+#include "base/map.h"
+#include "ctl/backup/undo.h"
+
+struct undo_kube {
+    struct slice root; /* see kube_key_parse */
+    /* Set by undo_kube_finish. */
+    size_t unreadable;  /* objects to write whose owners are unknown */
+    size_t replaceable; /* dependents that a running controller could create first */
+    size_t new_owners;  /* owners that are added */
+    struct buf summary; /* lines: the counts by kind, and what cannot come back */
+    /* Private. */
+    struct map by_uid, by_address, by_key;
+    struct arena scratch;
+};
+
+/* Initializes `k`. It borrows `root`. */
+void undo_kube_init(struct undo_kube *k, struct slice root);
+/* Frees the state. */
+void undo_kube_deinit(struct undo_kube *k);
+/* Records an object: the one that `step` writes, or with NULL, one that stays as it is. */
+void undo_kube_add(struct undo_kube *k, struct undo_plan *p, const struct wire_kv *kv,
+                   struct undo_step *step);
+/* Sets the stage of every step, and turns a step that would duplicate the address of a Service into
+ * UNDO_BLOCKED. `is_complete` says that all objects of the cluster were added; otherwise it cannot
+ * report a missing owner, volume or definition. Call it once, before undo_plan_sort. */
+void undo_kube_finish(struct undo_kube *k, struct undo_plan *p, bool is_complete);
+
+#endif
