@@ -9,6 +9,7 @@
 #include "os/crash.h"
 #include "os/log_sink.h"
 #include "os/os.h"
+#include "cmd/ctl_commands.h"
 
 extern char **environ;
 
@@ -108,7 +109,7 @@ static int run_cli(struct env *env, int argc, char **argv)
     bool is_terminal = os_tty_size(OS_STDOUT, &columns, &lines);
     const struct cli_app app = {
         .name = is_etcd ? "etcdctl" : "cairnctl",
-        .root = &ctl_root,
+        .root = ctl_root(),
         .is_etcd = is_etcd,
         .help_width = is_etcd ? 0 : wrap_width(is_terminal ? columns : 0, os_getenv("COLUMNS")),
         .suggestions = is_etcd ? NULL : command_hints,

@@ -8,6 +8,7 @@
 
 #include "ctl/ctl.h"
 #include "utl/cmds.h"
+#include "cmd/ctl_commands.h"
 
 static const char ctl_intro[] =
     "@ is the command-line client for Cairn and etcd clusters. It has the commands, flags, output "
@@ -37,7 +38,7 @@ int main(int argc, char **argv)
 {
     bool is_ctl = argc > 1 && strcmp(argv[1], "cairnctl") == 0;
     struct cli_app app = {.name = is_ctl ? "cairnctl" : "cairnutl",
-                          .root = is_ctl ? &ctl_root : &utl_root};
+                          .root = is_ctl ? ctl_root() : &utl_root};
     struct buf page = BUF_INIT;
     cli_man(&app, is_ctl ? ctl_intro : utl_intro, &page);
     size_t n = fwrite(page.data, 1, page.len, stdout);

@@ -11,6 +11,7 @@
 
 #include "base/json.h"
 #include "ctl/endpoint_select.h"
+#include "ctl/backup/commands.h"
 
 enum {
     POLL_MS = 200,

@@ -20,6 +20,7 @@
 #include "ctl/backup/undo_kube.h"
 #include "kube/state.h"
 #include "wire/response.h"
+#include "ctl/backup/commands.h"
 
 enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10, UPLOAD_WAIT_MS = 10000, PROGRESS_MS = 5000 };
 

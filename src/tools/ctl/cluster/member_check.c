@@ -7,6 +7,7 @@
 
 #include "ctl/member_query.h"
 #include "membership/join_list.h"
+#include "ctl/cluster/commands.h"
 
 static bool is_listed(struct ctl *c, const struct join_list *list, const Etcdserverpb__Member *m)
 {

@@ -18,6 +18,7 @@
 #include "ctl/doctor/doctor_collect.h"
 #include "ctl/runtime.h"
 #include "ctl/member_query.h"
+#include "ctl/cluster/commands.h"
 
 #define SERVICE "/etcdserverpb.Cluster/"
 

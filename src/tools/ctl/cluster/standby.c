@@ -12,6 +12,7 @@
 #include "ctl/ctl.h"
 #include "os/os.h"
 #include "wire/standby.pb-c.h"
+#include "ctl/cluster/commands.h"
 
 #define STANDBY "/cairnpb.Standby/"
 #define TEXT(field) (int)(field).len, (field).len > 0 ? (const char *)(field).data : ""

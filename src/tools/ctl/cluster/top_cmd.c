@@ -9,6 +9,7 @@
 #include "ctl/ctl.h"
 #include "ctl/cluster/top.h"
 #include "os/os.h"
+#include "ctl/cluster/commands.h"
 
 enum {
     INTERVAL_MS_MIN = 100,

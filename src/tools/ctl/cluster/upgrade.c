@@ -11,6 +11,7 @@
 
 #include "ctl/member_query.h"
 #include "wire/upgrade.pb-c.h"
+#include "ctl/cluster/commands.h"
 
 enum { UPGRADE_WAIT_MS = 60000, UPGRADE_POLL_MS = 250 };
 

@@ -25,6 +25,7 @@
 #include "httpapi/json_in.h"
 #include "httpapi/json_out.h"
 #include "net/server.h"
+#include "ctl/doctor/commands.h"
 
 enum { TOKEN_BYTES = 16, POLL_MS = 100 };
 

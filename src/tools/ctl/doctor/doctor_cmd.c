@@ -13,6 +13,7 @@
 #include "cli/commit.h"
 #include "ctl/doctor/doctor_collect.h"
 #include "os/os.h"
+#include "ctl/doctor/commands.h"
 
 enum { BUNDLE_MODE = 0600 };
 

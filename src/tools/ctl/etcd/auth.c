@@ -11,6 +11,7 @@
 #include "ctl/member_query.h"
 #include "os/os.h"
 #include "wire/conditions.pb-c.h"
+#include "ctl/etcd/commands.h"
 
 enum { PASSWORD_MAX = 1 << 20 };
 

@@ -2,7 +2,7 @@
  *
  * Table-driven commands that make a single RPC.
  *
- * Such a command is a constant struct ctl_call, which cli_cmd.user_data points to in cmds.c.
+ * Such a command is a constant struct ctl_call, which cli_cmd.user_data points to in commands.c.
  * ctl_run_call performs the common steps in etcdctl's order:
  *
  *     check argument count -> build request, fill -> settings, connect, login -> RPC -> show

@@ -12,6 +12,7 @@
 #include "ctl/kv_req.h"
 #include "ctl/runtime.h"
 #include "cli/print_text.h"
+#include "ctl/etcd/commands.h"
 
 enum {
     PERF_SECONDS = 60,

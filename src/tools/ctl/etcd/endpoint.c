@@ -4,6 +4,7 @@
  */
 #include "ctl/ctl.h"
 #include "os/os.h"
+#include "ctl/etcd/commands.h"
 
 /* ---- health: all endpoints in parallel ---- */
 

@@ -11,6 +11,7 @@
 #include "cli/print_text.h"
 #include "os/os.h"
 #include "wire/response.h"
+#include "ctl/etcd/commands.h"
 
 enum { DEL_WAIT_MS = 2000 };
 

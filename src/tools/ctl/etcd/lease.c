@@ -6,6 +6,7 @@
 #include "ctl/etcd/call.h"
 #include "cli/print_text.h"
 #include "os/os.h"
+#include "ctl/etcd/commands.h"
 
 static int lease_id(struct ctl *c, int64_t *out)
 {

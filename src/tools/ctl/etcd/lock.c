@@ -10,6 +10,7 @@
 
 #include "ctl/kv_req.h"
 #include "ctl/runtime.h"
+#include "ctl/etcd/commands.h"
 
 /* This client's entry in the queue of a lock or election. */
 struct contender {

@@ -7,6 +7,7 @@
 #include "ctl/member_query.h"
 #include "cli/print_text.h"
 #include "utl/utl.h"
+#include "ctl/etcd/commands.h"
 
 /* ---- alarms ---- */
 

@@ -6,6 +6,7 @@
 
 #include "ctl/kv_req.h"
 #include "ctl/range_pager.h"
+#include "ctl/etcd/commands.h"
 
 enum { PAGE_KEYS = 1000, REPORT_MS = 30000 };
 

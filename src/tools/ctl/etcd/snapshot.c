@@ -17,6 +17,7 @@
 #include "ctl/endpoint_select.h"
 #include "utl/utl.h"
 #include "os/os.h"
+#include "ctl/etcd/commands.h"
 
 enum { SHA_BYTES = 32, SECTOR_BYTES = 512, PROGRESS_AFTER_MS = 2000, PROGRESS_EVERY_MS = 500 };
 

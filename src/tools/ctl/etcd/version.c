@@ -6,6 +6,7 @@
 #include "cli/commit.h"
 #include "cli/compat_mode.h"
 #include "os/os.h"
+#include "ctl/etcd/commands.h"
 
 int ctl_run_version(struct cli_ctx *ctx)
 {

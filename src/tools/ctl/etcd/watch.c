@@ -9,6 +9,7 @@
 #include "ctl/runtime.h"
 #include "ctl/etcd/watch_req.h"
 #include "cli/print_text.h"
+#include "ctl/etcd/commands.h"
 
 enum { LINE_MAX_BYTES = 1 << 20 };
 

@@ -15,6 +15,7 @@
 #include "ctl/service.h"
 #include "health/conditions.h"
 #include "os/os.h"
+#include "ctl/backup/commands.h"
 
 enum {
     START_MS = 30000,

@@ -20,6 +20,7 @@
 #include "os/os.h"
 #include "restore/manual_restore.h"
 #include "ctl/backup/backup_cmd.h"
+#include "ctl/machine/commands.h"
 
 enum { ANSWER_BYTES_MAX = 256 };
 enum answer { ANSWER_NONE, ANSWER_YES, ANSWER_NO };
