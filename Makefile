@@ -24,7 +24,7 @@ HOURS ?= 1
 MESON_OPTS ?=
 ETCD_NAMES ?= yes
 ARCH ?=
-# The system's Python has the packages that tools/deps.sh installs. Another one may come first on PATH.
+# The system's Python has the packages that tools/setup/deps.sh installs. Another one may come first on PATH.
 PYTHON ?= $(firstword $(wildcard /usr/bin/python3) python3)
 
 GIVEN_SEED = $(if $(filter file,$(origin SEED)),,--seed $(SEED))
@@ -68,20 +68,20 @@ run:
 
 ## test           run the unit tests, 50 simulator seeds and the basic end-to-end tests (a few minutes)
 test:
-	@tools/deps.sh build test
+	@tools/setup/deps.sh build test
 	@$(MAKE) --no-print-directory all
-	@tools/run_tests.py --build $(BUILD) --only test
+	@tools/test/run_tests.py --build $(BUILD) --only test
 
 ## check          run the static checks: formatting, layers, references, ruff, and clang-tidy on changed files
 check:
-	@tools/deps.sh build check
+	@tools/setup/deps.sh build check
 	@$(MAKE) --no-print-directory all
-	@tools/check.py --build $(BUILD)
+	@tools/check/check.py --build $(BUILD)
 
 ## cluster        run three local members over TLS, with data and certificates in ./cluster.etcd
 cluster: programs
-	@tools/deps.sh cluster
-	@exec tools/cluster.py --build $(BUILD) $(ARGS)
+	@tools/setup/deps.sh cluster
+	@exec tools/setup/cluster.py --build $(BUILD) $(ARGS)
 
 ## format         run clang-format over the tree
 format:
@@ -113,46 +113,46 @@ clean:
 
 ## deps           install the packages that `make all` needs (needs root or sudo)
 deps:
-	@tools/deps.sh unit
+	@tools/setup/deps.sh unit
 
 ### Test
 
 ## unit           run only the unit and crash tests
 unit: all
-	@tools/run_tests.py --build $(BUILD) --only unit,crash
+	@tools/test/run_tests.py --build $(BUILD) --only unit,crash
 
 ## e2e            run only the end-to-end tests; SLOW_MS=300 simulates a slow disk to expose timing-dependent tests
 e2e: all
-	@tools/deps.sh test-rest
-	@$(if $(SLOW_MS),SLOW_DISK_SYNC_MS=$(SLOW_MS) LD_PRELOAD=$(abspath $(BUILD))/test/bench/libcairn_slow_disk.so) tools/run_tests.py --build $(BUILD) --only e2e-basic,e2e
+	@tools/setup/deps.sh test-rest
+	@$(if $(SLOW_MS),SLOW_DISK_SYNC_MS=$(SLOW_MS) LD_PRELOAD=$(abspath $(BUILD))/test/bench/libcairn_slow_disk.so) tools/test/run_tests.py --build $(BUILD) --only e2e-basic,e2e
 
 ## interop        run migration, side-by-side and differential fuzz tests against etcd 3.5, 3.6 and 3.7 (needs Go)
 interop: all
-	@tools/deps.sh test-rest
-	@tools/run_tests.py --build $(BUILD) --only interop
+	@tools/setup/deps.sh test-rest
+	@tools/test/run_tests.py --build $(BUILD) --only interop
 
 ## conformance    run etcd's own e2e, common and robustness suites against the programs (needs Go; ARGS="TestCtlV3.*", --etcd)
 conformance: with-tests programs
-	@tools/deps.sh test
+	@tools/setup/deps.sh test
 	@test/conformance/run.py --build $(BUILD) $(ARGS)
 
 ## systemd        run the commands of the how-to pages on machines booted with systemd (needs root; about 10 minutes)
 systemd: all
-	@tools/deps.sh cluster test
-	@tools/run_tests.py --build $(BUILD) --only systemd
+	@tools/setup/deps.sh cluster test
+	@tools/test/run_tests.py --build $(BUILD) --only systemd
 
 ## containers     run the images and the Helm chart under a real kubelet (needs root, Go and micromamba; about 25 minutes)
 .PHONY: containers
 containers: image
-	@tools/deps.sh containers
-	@tools/run_tests.py --build $(BUILD) --only containers
+	@tools/setup/deps.sh containers
+	@tools/test/run_tests.py --build $(BUILD) --only containers
 
 ## nightly        run the slow tests, and search for new bugs (needs Go and root; about two hours); RESUME=1 continues, ONLY=a,b repeats suites
 ## release-check  run the remaining suites before a release (about six hours); also with RESUME=1 and ONLY
 .PHONY: release-check
 nightly release-check: all
-	@tools/deps.sh build $@
-	@tools/run_tests.py --build $(BUILD) --tier $@ $(GIVEN_SEED) $(if $(ONLY),--only $(ONLY),$(if $(filter-out 0 no false,$(RESUME)),--resume))
+	@tools/setup/deps.sh build $@
+	@tools/test/run_tests.py --build $(BUILD) --tier $@ $(GIVEN_SEED) $(if $(ONLY),--only $(ONLY),$(if $(filter-out 0 no false,$(RESUME)),--resume))
 
 ### Simulator and fault injection
 
@@ -174,15 +174,15 @@ sim-standby: with-tests
 
 ## sim-marathon   run simulator seeds on all cores for HOURS hours and print how to replay failures; SCENARIO=name,... selects scenarios
 sim-marathon: all
-	@tools/sim_marathon.py --build $(BUILD) --hours $(HOURS) --from $(SEED) --scenario "$(SCENARIO)"
+	@tools/sim/sim_marathon.py --build $(BUILD) --hours $(HOURS) --from $(SEED) --scenario "$(SCENARIO)"
 
 ## sim-mutants    mutation testing: inject bugs one at a time; the simulator must detect each
 sim-mutants: all
-	@tools/sim_mutants.py $(ARGS)
+	@tools/sim/sim_mutants.py $(ARGS)
 
 ## sim-asan       check that simulator seeds run cleanly and give the same traces under ASan and UBSan
 sim-asan: all build-asan/build.ninja
-	@ninja -C build-asan -j $(JOBS) sim/simulator && tools/sim_determinism.py --build $(BUILD)
+	@ninja -C build-asan -j $(JOBS) sim/simulator && tools/sim/sim_determinism.py --build $(BUILD)
 
 ## chaos          inject faults into a cluster of the static release programs (needs root and Go): make chaos SEED=7 SECS=600 [MEMBERS=5] [ETCD_MEMBERS=1]
 .PHONY: chaos chaos-production chaos-dynamic chaos-asan chaos-driver
@@ -205,7 +205,7 @@ chaos-dynamic: programs chaos-driver
 	@$(run_chaos) -bin $(BUILD)/bin $(ARGS)
 
 chaos-driver:
-	@tools/deps.sh chaos
+	@tools/setup/deps.sh chaos
 	@go -C test/chaos build -o $(abspath $(BUILD))/chaos/chaos .
 	@$(if $(ETCD_MEMBERS),go -C test/interop/etcd-3.7 build -o $(abspath $(BUILD))/chaos/etcd go.etcd.io/etcd/server/v3)
 
@@ -225,42 +225,42 @@ backup-clocks: with-tests
 
 ## swarm          measure a well-behaved client's latency among abusive clients (ARGS="--minutes 10 --seed 7 --how certificates")
 swarm: all
-	@tools/deps.sh build clients
+	@tools/setup/deps.sh build clients
 	@$(PYTHON) test/bench/abuse_soak.py --build $(BUILD) $(ARGS)
 
 ## pki-soak       renew 30 s certificates 100 times and rotate the CAs under load, in 12 minutes (ARGS="--renewals 12 --validity 15")
 .PHONY: pki-soak
 pki-soak: programs
-	@tools/deps.sh clients
+	@tools/setup/deps.sh clients
 	@$(PYTHON) test/bench/pki_soak.py --build $(BUILD) $(ARGS)
 
 ### Sanitizers, fuzzing and coverage
 
 ## asan           run the unit tests, the crash tests, some simulator seeds and unusual clients under the address and undefined behavior sanitizers
 asan: all
-	@tools/deps.sh test fuzz
-	@tools/run_tests.py --build $(BUILD) --only asan,asan-server
+	@tools/setup/deps.sh test fuzz
+	@tools/test/run_tests.py --build $(BUILD) --only asan,asan-server
 
 ## tsan           run the unit tests and a server load test under the thread sanitizer
 tsan:
-	@tools/deps.sh build test
-	@tools/run_tests.py --build $(BUILD) --only tsan-unit,tsan
+	@tools/setup/deps.sh build test
+	@tools/test/run_tests.py --build $(BUILD) --only tsan-unit,tsan
 
 ## tidy           run check with clang-tidy on all files
 .PHONY: tidy
 tidy: all
-	@tools/deps.sh check
-	@tools/check.py --build $(BUILD) --all
+	@tools/setup/deps.sh check
+	@tools/check/check.py --build $(BUILD) --all
 
 ## analyze        run check with clang-tidy's static analyzer too (20 to 35 minutes on two cores)
 analyze: all
-	@tools/deps.sh check
-	@tools/check.py --build $(BUILD) --analyze
+	@tools/setup/deps.sh check
+	@tools/check/check.py --build $(BUILD) --analyze
 
 ## fuzz           run libFuzzer and keep its corpus in fuzz-corpus/: make fuzz T=bolt_open SECS=600 (without T, all targets share the time)
 fuzz:
-	@tools/deps.sh build fuzz
-	@tools/fuzz.py --seconds $(SECS) $(GIVEN_SEED) $(T)
+	@tools/setup/deps.sh build fuzz
+	@tools/test/fuzz.py --seconds $(SECS) $(GIVEN_SEED) $(T)
 
 ## fuzz-cost      run the cost fuzz targets (test/fuzz/cost.h) for SECS seconds
 fuzz-cost:
@@ -268,102 +268,102 @@ fuzz-cost:
 
 ## cov            report the line coverage of the unit tests (build-cov/coverage.txt)
 cov:
-	@tools/deps.sh unit cov
+	@tools/setup/deps.sh unit cov
 	@[ -f build-cov/build.ninja ] || $(SETUP) build-cov -Db_coverage=true
-	@ninja -C build-cov -j $(JOBS) && tools/run_tests.py --build build-cov --only unit,crash && tools/cov.sh build-cov
+	@ninja -C build-cov -j $(JOBS) && tools/test/run_tests.py --build build-cov --only unit,crash && tools/test/cov.sh build-cov
 
 ## cov-sim        report the simulator's coverage of raft, core, storage, auth and peer (build-cov/sim-coverage.txt)
 cov-sim:
-	@tools/deps.sh unit
+	@tools/setup/deps.sh unit
 	@[ -f build-cov/build.ninja ] || $(SETUP) build-cov -Db_coverage=true
-	@ninja -C build-cov -j $(JOBS) sim/simulator && tools/sim_cov.py --build build-cov
+	@ninja -C build-cov -j $(JOBS) sim/simulator && tools/sim/sim_cov.py --build build-cov
 
 ### Benchmarks
 
 ## bench          compare throughput, latency, CPU and memory with etcd, in alternating runs (ARGS=--quick)
 bench: all whole
-	@tools/deps.sh build bench
+	@tools/setup/deps.sh build bench
 	@$(PYTHON) test/bench/bench.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
 
 ## instructions   count the server's instructions per put, get and transaction, by module (ARGS="--against OLD/bin/cairn")
 instructions: all
-	@tools/deps.sh build bench
+	@tools/setup/deps.sh build bench
 	@$(PYTHON) test/bench/instructions.py --build $(BUILD) $(ARGS)
 
 ## size           measure startup, memory and maintenance with 1, 10 and 100 million keys and with 30 and 100 GB (ARGS="--sizes 1M,10M")
 size: all whole
-	@tools/deps.sh build bench
+	@tools/setup/deps.sh build bench
 	@$(PYTHON) test/bench/large_store.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
 
 ## sustained      run 13,000 updates/s on three members for 30 minutes, with watchers, a backup and a replacement (ARGS="--rate 9000")
 .PHONY: sustained
 sustained: all whole
-	@tools/deps.sh bench
+	@tools/setup/deps.sh bench
 	@$(PYTHON) test/bench/sustained_load.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
 
 ## failover       compare with etcd how clients are affected when the leader is killed, partitioned, stopped or moved (ARGS="--runs 50")
 failover: all
-	@tools/deps.sh build clients
+	@tools/setup/deps.sh build clients
 	@$(PYTHON) test/bench/bench_failover.py --build $(BUILD) $(ARGS)
 
 ## gray-failures  compare with etcd under slow or partial faults of DNS, disks and links (needs root and Go; ARGS="--only packet_loss")
 .PHONY: gray-failures
 gray-failures: all
-	@tools/deps.sh build chaos clients
+	@tools/setup/deps.sh build chaos clients
 	@$(PYTHON) test/bench/bench_gray_failures.py --build $(BUILD) $(ARGS)
 
 ## drill          disaster recovery drill: measure data loss (RPO) and recovery time (RTO) (ARGS="--runs 50 --jobs 10", --mib 2048)
 drill: all
-	@tools/deps.sh build clients
+	@tools/setup/deps.sh build clients
 	@$(PYTHON) test/bench/recovery_drill.py --build $(BUILD) $(ARGS)
 
 ### Documentation
 
 ## docs           build the documentation site in build/site/ and check its links (the first run downloads MkDocs from PyPI)
 docs:
-	@tools/deps.sh docs
-	@tools/docs.sh $(BUILD) build
+	@tools/setup/deps.sh docs
+	@tools/docs/docs.sh $(BUILD) build
 
 ## docs-serve     serve the documentation, with search, on http://127.0.0.1:8000 (ARGS="-a 127.0.0.1:9000")
 docs-serve:
-	@tools/deps.sh docs
-	@exec tools/docs.sh $(BUILD) serve $(ARGS)
+	@tools/setup/deps.sh docs
+	@exec tools/docs/docs.sh $(BUILD) serve $(ARGS)
 
 ## kube-schema    regenerate the table of Kubernetes' fields for `cairnctl get --decode` (needs Go)
 kube-schema:
-	@tools/kube_schema.py
+	@tools/generate/kube_schema.py
 
 ## docs-reference regenerate docs/reference/ from the tables of flags, commands and metrics
 docs-reference: $(BUILD)/build.ninja
 	@ninja -C $(BUILD) -j $(JOBS) src/cmd/cairn.1 src/cmd/cairnctl.1 src/cmd/cairnutl.1
-	@tools/docs_reference.py --build $(BUILD)
+	@tools/docs/docs_reference.py --build $(BUILD)
 
 ### Install and release
 
 ## deb            build packages for this Debian release in build/deb/: cairn, cairn-client, cairn-etcd-compat
 deb:
-	@tools/deps.sh build deb
-	@tools/deb.sh $(BUILD)/deb
+	@tools/setup/deps.sh build deb
+	@tools/release/deb.sh $(BUILD)/deb
 
 ## dist           build a tar file of static programs, with checksums, an SBOM and licenses, in build/dist/ (ARCH=arm64 cross-builds)
 dist:
-	@tools/deps.sh build dist
-	@$(if $(ARCH),tools/cross.sh,tools/dist.sh) $(BUILD)/dist $(ARCH)
+	@tools/setup/deps.sh build dist
+	@$(if $(ARCH),tools/release/cross.sh,tools/release/dist.sh) $(BUILD)/dist $(ARCH)
 
 ## image          build Cairn's OCI image and the replacements for etcd's images in build/dist/ (needs no daemon; ARCH=arm64 cross-builds)
 image: dist
-	@SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) tools/image.py $(BUILD)/dist
+	@SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) tools/release/image.py $(BUILD)/dist
 
 ## image-push     push the images for amd64 and arm64: make image-push REGISTRY=registry.example.com/cairn [IMAGES=build/release] [ARCHES=amd64]
 .PHONY: image-push
 image-push:
-	@tools/deps.sh push
-	@tools/image_push.py $(or $(IMAGES),$(BUILD)/dist) "$(REGISTRY)" $(if $(ARCHES),--arches "$(ARCHES)") $(ARGS)
+	@tools/setup/deps.sh push
+	@tools/release/image_push.py $(or $(IMAGES),$(BUILD)/dist) "$(REGISTRY)" $(if $(ARCHES),--arches "$(ARCHES)") $(ARGS)
 
 ## release        build the packages, archives, images and checksums of a tag in build/release/ (TAG=v1.2.3, ARCHES="amd64 arm64")
 .PHONY: release
 release:
-	@tools/release.sh $(BUILD) "$(TAG)" $(ARCHES)
+	@tools/release/release.sh $(BUILD) "$(TAG)" $(ARCHES)
 
 # Internal targets.
 
@@ -390,13 +390,13 @@ installed-programs:
 
 .PHONY: program-deps
 program-deps:
-	@tools/deps.sh build
+	@tools/setup/deps.sh build
 
 test-rest: all
-	@tools/deps.sh build test-rest
-	@tools/run_tests.py --build $(BUILD) --only rest
+	@tools/setup/deps.sh build test-rest
+	@tools/test/run_tests.py --build $(BUILD) --only rest
 
-# The programs that tools/run_tests.py builds for its suites.
+# The programs that tools/test/run_tests.py builds for its suites.
 reference-programs:
 	@python3 test/interop/reference.py --build $(BUILD) 3.7
 

@@ -45,13 +45,13 @@ if get_option('fuzz')
   # Instrument the libraries too; libFuzzer needs their coverage to guide its mutations.
   # no-prune also reports the comparisons in loop conditions, which test/fuzz/cost.c counts as work.
   add_project_arguments('-fsanitize=fuzzer-no-link', '-fsanitize-coverage=no-prune', language: 'c')
-  # Older versions of clang also report NULL + 0, which is harmless. tools/fuzz.py fails on the other reports of this check.
+  # Older versions of clang also report NULL + 0, which is harmless. tools/test/fuzz.py fails on the other reports of this check.
   add_project_arguments('-fsanitize-recover=pointer-overflow', language: 'c')
   add_project_link_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif
 
 # Layers and their modules, lowest first. A module may include only modules that are listed before it
-# (docs/internals/architecture.md); tools/layers.py enforces this.
+# (docs/internals/architecture.md); tools/check/layers.py enforces this.
 layers = {
   'common': ['base', 'env', 'wire', 'metrics', 'os'],
   'network': ['tls', 'http', 'grpc', 'net', 'client', 'objstore'],

@@ -32,13 +32,13 @@ extra:
   generator: false
 extra_css: [site.css]
 extra_javascript: [site.js]
-hooks: [tools/docs_hooks.py]
+hooks: [tools/docs/docs_hooks.py]
 
 plugins:
   - search:
       # Splits flags, metric names, paths and JSON log lines into words.
       separator: '[\s\-_,:;!=\[\]{}()"`/]+|\.(?!\d)|&[lg]t;'
-      # The tags of tools/docs_hooks.py. With the default of 1e6, one common word of a tag would outrank every title.
+      # The tags of tools/docs/docs_hooks.py. With the default of 1e6, one common word of a tag would outrank every title.
       fields: {tags: {boost: 1000}}
 
 markdown_extensions:

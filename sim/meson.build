@@ -19,7 +19,7 @@ if get_option('tests')
   simulator = executable('simulator', simulator_sources, include_directories: inc,
     dependencies: [machine_dep, backup_datadir_dep])
 
-  # Seeds 1 to 50 run in `make test`, and the suite `sim` in CI. tools/run_tests.py --list names the tiers of the others.
+  # Seeds 1 to 50 run in `make test`, and the suite `sim` in CI. tools/test/run_tests.py --list names the tiers of the others.
   foreach first : range(1, 200, 25)
     test('sim-seeds-@0@'.format(first), simulator, args: ['--from', first.to_string(), '--count', '25'],
       suite: first <= 50 ? 'seeds' : 'sim-more', timeout: 1200)

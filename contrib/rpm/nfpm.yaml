@@ -1,4 +1,4 @@
-# The RPM package of the static programs. tools/rpm.sh runs nFPM in a directory that has these files.
+# The RPM package of the static programs. tools/release/rpm.sh runs nFPM in a directory that has these files.
 name: cairn
 arch: ${ARCH}
 version: ${VERSION}

@@ -3,7 +3,7 @@
  * Suggests a correction when `cairn` rejects its command line. Hints for later startup errors are
  * in process/startup_error.c.
  *
- * See test/e2e/user_messages_test.py.
+ * See test/e2e/commands/user_messages_test.py.
  */
 #ifndef CMD_COMMAND_LINE_HINTS_H
 #define CMD_COMMAND_LINE_HINTS_H

@@ -2,7 +2,7 @@
 """Runs legal but unusual clients against a member and both proxies, built with ASan and UBSan.
 
 Each response must equal, byte for byte, what an ordinary client gets from the member or what was written. A sanitizer
-report in any process fails the test. test/e2e/lagging_reader_test.py measures memory with the same clients.
+report in any process fails the test. test/e2e/limits/lagging_reader_test.py measures memory with the same clients.
 
 usage: make asan-server-programs && pytest test/asan --build build-fuzz-O0
 """

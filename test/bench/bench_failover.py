@@ -3,7 +3,7 @@
 """Compares how a leader failure affects the clients of Cairn and of etcd: `make failover ARGS="--runs 50"`.
 
 Each program runs as three local members. The leader is killed (kill -9), paused or cut off from its peers for 3 s, stopped
-gracefully, and moved. The results are only printed; test/e2e/failover_test.py has the assertions, and
+gracefully, and moved. The results are only printed; test/e2e/members/failover_test.py has the assertions, and
 test/interop/failover_compare.py covers more kinds of faults. The partition needs root. etcd is built with Go, or
 taken from CAIRN_REFERENCE.
 """

@@ -9,7 +9,7 @@ deleted. They restart, and one of them runs `cairnctl restore --to latest`.
 
 A run fails unless all members hold the same history, all but the newest writes are present, a resumed watch is
 canceled as compacted, and a member with its old disk does not serve. The timings are only printed;
-test/e2e/restore_guard_test.py has the regression tests.
+test/e2e/restore/restore_guard_test.py has the regression tests.
 """
 import argparse
 import concurrent.futures

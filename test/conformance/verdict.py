@@ -1,6 +1,6 @@
 """Judges the output of etcd's Go tests against the list of expected results, and formats the table.
 
-This module starts no processes. test/e2e/conformance_test.py tests it.
+This module starts no processes. test/e2e/project/conformance_test.py tests it.
 """
 import collections
 import dataclasses

@@ -29,7 +29,7 @@ def node_with(t, minor):
 
 def make_certificates(node, directory, uid):
     """Returns the client flags for the new certificates."""
-    node.sh(f'mkdir -p {directory}; {ROOT}/tools/certs.sh {directory} IP:{ADDRESS}; chown -R {uid}:{uid} {directory}')
+    node.sh(f'mkdir -p {directory}; {ROOT}/tools/setup/certs.sh {directory} IP:{ADDRESS}; chown -R {uid}:{uid} {directory}')
     return f'--endpoints=https://127.0.0.1:2379 --cacert={directory}/ca.crt --cert={directory}/client.crt --key={directory}/client.key'
 
 

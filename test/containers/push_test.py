@@ -15,7 +15,7 @@ ARCHES = ['amd64', 'arm64']
 
 
 def start_registry(t):
-    t.run([ROOT / 'tools/unpack_deb.sh', t.build / 'debian', 'docker-registry'], env=PROXY_ENV)
+    t.run([ROOT / 'tools/setup/unpack_deb.sh', t.build / 'debian', 'docker-registry'], env=PROXY_ENV)
     port = free_port()
     (t.dir / 'registry.yaml').write_text(json.dumps({
         'version': '0.1', 'storage': {'filesystem': {'rootdirectory': str(t.dir / 'registry')}},
@@ -39,7 +39,7 @@ def test_every_tag_has_both_architectures(t):
         _, log, rc = t.run(push, ok=False)
         assert rc != 0 and f'linux-{arch}.oci.tar does not exist' in log and not (t.dir / 'registry').exists(), log
         tree = placeholder_tree(dist, arch)
-        t.run([ROOT / 'tools/image.py', dist])
+        t.run([ROOT / 'tools/release/image.py', dist])
         shutil.rmtree(tree)
     t.run(push)
     names = {None: f'cairn:{image.cairn_version()}', '3.5': 'etcd:v3.5.', '3.6': 'etcd:v3.6.', '3.7': 'etcd:v3.7.'}

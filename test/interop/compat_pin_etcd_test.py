@@ -1,4 +1,4 @@
-"""A pinned member on the data directories of real etcd. See also test/e2e/compat_pin_test.py."""
+"""A pinned member on the data directories of real etcd. See also test/e2e/members/compat_pin_test.py."""
 import pytest
 
 from cluster import Cluster

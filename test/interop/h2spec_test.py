@@ -37,7 +37,7 @@ def test_conformance_without_tls(t):
 
 
 def test_conformance_with_tls(t):
-    t.run([str(ROOT / 'tools' / 'certs.sh'), 'certs'])
+    t.run([str(ROOT / 'tools/setup/certs.sh'), 'certs'])
     s = t.server()
     s.args = ['--listen-client-urls', f'{s.url},https://{s.endpoint}', '--max-concurrent-streams=100',
               '--cert-file', 'certs/server.crt', '--key-file', 'certs/server.key']

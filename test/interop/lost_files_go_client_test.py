@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""etcd's Go client with a member whose data files were removed, or that waits to join. See also test/e2e/lost_files_test.py."""
+"""etcd's Go client with a member whose data files were removed, or that waits to join. See also test/e2e/storage/lost_files_test.py."""
 import shutil
 import signal
 import subprocess

@@ -22,7 +22,7 @@ FAILOVER_S = 5 * HANG_S
 def unpack(t):
     """Returns the root directory of the programs. The first use downloads them."""
     root = t.build / 'interop' / f'patroni-{RELEASE}'
-    _, err, rc = t.run([ROOT / 'tools/unpack_debian.sh', root, RELEASE, *PROGRAMS, 'python3-etcd', 'iproute2'], ok=False, env=PROXY_ENV,
+    _, err, rc = t.run([ROOT / 'tools/setup/unpack_debian.sh', root, RELEASE, *PROGRAMS, 'python3-etcd', 'iproute2'], ok=False, env=PROXY_ENV,
                        timeout=30 * HANG_S)
     if rc == 77:
         raise Skip("Patroni is installed with apt and Debian's archive keys")

@@ -26,7 +26,7 @@ PREVIOUS_RELEASE = '07dfa379'  # the commit of Cairn 0.4.0
 
 
 class Missing(unittest.SkipTest):
-    """A program cannot be built. pytest reports a skip, which tools/run_tests.py counts as a failure."""
+    """A program cannot be built. pytest reports a skip, which tools/test/run_tests.py counts as a failure."""
 
 
 def go_build(directory, out, package):

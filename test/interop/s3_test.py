@@ -176,7 +176,7 @@ def test_errors_are_actionable(t):
 
 def test_operations_over_tls(t):
     certs = t.dir / 'certs'
-    subprocess.run([str(ROOT / 'tools' / 'certs.sh'), str(certs), ''], check=True)
+    subprocess.run([str(ROOT / 'tools/setup/certs.sh'), str(certs), ''], check=True)
     store = Store(t, str(certs / 'server.crt'), str(certs / 'server.key'))
     check_operations(store, ca=str(certs / 'ca.crt'))
     line = store.request('get x')[0]  # the system CAs do not trust the test certificate

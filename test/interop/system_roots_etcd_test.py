@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Checks the expectations of test/e2e/system_roots_test.py against etcd's own etcdctl."""
+"""Checks the expectations of test/e2e/security/system_roots_test.py against etcd's own etcdctl."""
 from system_roots import VARIABLE_CASES, Site
 
 

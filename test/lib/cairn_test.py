@@ -46,7 +46,7 @@ def environment(*additions):
 class Skip(unittest.SkipTest):
     """Raised when a test cannot run on this machine. pytest reports the test as skipped, with the message as reason.
 
-    tools/run_tests.py counts the skip as a failure unless test/allowed_skips.txt lists the reason.
+    tools/test/run_tests.py counts the skip as a failure unless test/allowed_skips.txt lists the reason.
     """
 
 
@@ -272,7 +272,7 @@ class Test:
         directory = self.build / 'debian'
         for package in DEBIAN_PACKAGES[name]:
             if not (directory / package).exists():
-                _, log, rc = self.run([str(ROOT / 'tools/unpack_deb.sh'), str(directory), package], ok=False, env=PROXY_ENV)
+                _, log, rc = self.run([str(ROOT / 'tools/setup/unpack_deb.sh'), str(directory), package], ok=False, env=PROXY_ENV)
                 if rc == 77:
                     raise Skip(f"Debian's {name} needs a machine with apt")
                 assert rc == 0, f'cannot unpack the package {package}:\n{log}'

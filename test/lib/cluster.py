@@ -73,7 +73,7 @@ class Cluster:
             if shutil.which('openssl') is None:
                 raise Skip('openssl is not installed')
             self.certs = t.dir / 'certs'
-            subprocess.run([str(ROOT / 'tools' / 'certs.sh'), str(self.certs), names], check=True)
+            subprocess.run([str(ROOT / 'tools/setup/certs.sh'), str(self.certs), names], check=True)
         binaries = binary if isinstance(binary, list) else [binary] * size
         self.members = [Member(self, f'm{i + 1}', binary=binaries[i]) for i in range(size)]
 

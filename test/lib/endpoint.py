@@ -54,7 +54,7 @@ class TlsSocket:
 
 
 class Endpoint:
-    """The port and credentials for one member. `certs` is a directory from tools/certs.sh. The password of `user` is
+    """The port and credentials for one member. `certs` is a directory from tools/setup/certs.sh. The password of `user` is
     its name.
     """
 

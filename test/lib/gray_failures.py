@@ -2,7 +2,7 @@
 
 A Lab is a cluster with host names and TLS in private network namespaces. A writer, a watcher and lease holders use it
 through one follower. Each function in FAULTS applies one fault, and may return a remark on how the cluster recovered.
-`make gray-failures` compares the results with etcd's, and test/e2e/gray_failure_test.py has the regression tests.
+`make gray-failures` compares the results with etcd's, and test/e2e/members/gray_failure_test.py has the regression tests.
 """
 import collections
 import contextlib

@@ -78,7 +78,7 @@ def discard_input(s):
 
 
 def tls_context(certs=None):
-    """Returns a client context that accepts any server. `certs` is a directory from tools/certs.sh."""
+    """Returns a client context that accepts any server. `certs` is a directory from tools/setup/certs.sh."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     context.set_alpn_protocols(['h2'])

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Creates the input of tools/image.py without a static build, and reads the files of an image."""
+"""Creates the input of tools/release/image.py without a static build, and reads the files of an image."""
 import io
 import json
 import tarfile

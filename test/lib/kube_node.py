@@ -87,7 +87,7 @@ def node_programs(t):
     """Returns the paths of the programs that a node needs."""
     debian = t.build / 'debian'
     for package in ('containerd', 'runc'):
-        t.run([ROOT / 'tools/unpack_deb.sh', debian, package], env=PROXY_ENV)
+        t.run([ROOT / 'tools/setup/unpack_deb.sh', debian, package], env=PROXY_ENV)
     return [*(debian / 'containerd/usr/bin').iterdir(), next((debian / 'runc').glob('usr/*bin/runc')),
             conda.kubernetes(t.build) / 'kubelet', conda.kubernetes(t.build) / 'kubeadm',
             images(t.build) / f'cairn-{image.cairn_version()}-linux-{ARCH}' / 'cairnctl']

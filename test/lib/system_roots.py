@@ -34,7 +34,7 @@ class Site:
 
     def __init__(self, t, etcdctl):
         self.t, self.etcdctl = t, etcdctl
-        t.run([ROOT / 'tools/certs.sh', 'certs'])
+        t.run([ROOT / 'tools/setup/certs.sh', 'certs'])
         self.ca = (t.dir / 'certs/ca.crt').read_text()
         s = t.server()
         self.url = f'https://127.0.0.1:{free_port()}'

@@ -87,7 +87,7 @@ class TinyS3(http.server.ThreadingHTTPServer):
     `edit_listing(xml)`. Unless the server `sorts`, it lists like `rclone serve s3`: in upload order, and from the position of
     start-after if that name exists. Objects whose names are in `archived` cannot be read.
 
-    `certs` is a directory from tools/certs.sh and enables HTTPS.
+    `certs` is a directory from tools/setup/certs.sh and enables HTTPS.
     """
 
     def __init__(self, t, certs=None, host='127.0.0.1'):

@@ -18,7 +18,7 @@ def describe(r):
 
 
 class WatchStream:
-    """One Watch stream on its own connection. `window` is in bytes. `certs` is a directory from tools/certs.sh."""
+    """One Watch stream on its own connection. `window` is in bytes. `certs` is a directory from tools/setup/certs.sh."""
 
     def __init__(self, port, window=1 << 20, headers=(), certs=None):
         self.peer = h2raw.Peer(port, window=window, headers=headers, wrap=certs and h2raw.tls_context(certs).wrap_socket)

@@ -39,7 +39,7 @@ def test_make_run_and_make_test(t):
     s.until('the member is ready', lambda: 'true' in s.probe('/health')[1], BUILD_S)
     assert not (root / 'usr/include/cmocka.h').exists()
     t.run(as_user(root, f'build/bin/cairnctl --endpoints={s.endpoint} put a 1'))
-    t.run(as_user(root, 'tools/deps.sh test'), env=PROXY_ENV, timeout=BUILD_S)
+    t.run(as_user(root, 'tools/setup/deps.sh test'), env=PROXY_ENV, timeout=BUILD_S)
     (root / 'etc/sudoers.d/user').unlink()  # nothing is missing now
     out = t.run(as_user(root, 'make test CI=true'), env=PROXY_ENV, timeout=BUILD_S)[0]
     print(out[out.rindex('\nunit '):])

@@ -38,7 +38,7 @@ def built(t, name):
     tree = t.dir / name / 'tree'
     copy_sources(tree)
     env = environment(PROXY_ENV, {'CCACHE_DISABLE': '1', 'SOURCE_DATE_EPOCH': '1700000000', 'MAKEFLAGS': ''})
-    r = subprocess.run(['sh', '-c', 'tools/dist.sh out && tools/image.py out'], cwd=tree, env=env, timeout=BUILD_S,
+    r = subprocess.run(['sh', '-c', 'tools/release/dist.sh out && tools/release/image.py out'], cwd=tree, env=env, timeout=BUILD_S,
                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     assert r.returncode == 0, r.stdout[-4000:]
     return tree / 'out'
@@ -163,9 +163,9 @@ def test_debian_13(t):
 def test_arm64(t):
     """Cross-compiles for arm64 and runs a member and a client under qemu."""
     root = Root(t)
-    if os.uname().machine != 'x86_64' or root.run(f'cd {ROOT} && tools/deps.sh arm64', ok=False)[1] != 0:
+    if os.uname().machine != 'x86_64' or root.run(f'cd {ROOT} && tools/setup/deps.sh arm64', ok=False)[1] != 0:
         raise Skip('cannot install the compiler, qemu or libraries for arm64')
-    root.run(f'cd {ROOT} && tools/dist.sh /tmp/arm arm64', timeout=BUILD_S)
+    root.run(f'cd {ROOT} && tools/release/dist.sh /tmp/arm arm64', timeout=BUILD_S)
     output = root.run(f'''cd /tmp/arm && sha256sum -c SHA256SUMS && cd cairn-*-linux-arm64 || exit 1
 readelf -h cairn | grep AArch64 && ! readelf -lW cairn | grep INTERP || exit 1
 {smoke_script('qemu-aarch64-static')}''')[0]

@@ -5,14 +5,14 @@ from overlay_root import Root
 
 
 def test_install_upgrade_and_remove(t):
-    archive = t.run([ROOT / 'tools/dist.sh', t.dir / 'dist'], env=PROXY_ENV, timeout=HANG_S * 15)[0].split()[-1]
+    archive = t.run([ROOT / 'tools/release/dist.sh', t.dir / 'dist'], env=PROXY_ENV, timeout=HANG_S * 15)[0].split()[-1]
     newer = t.dir / f'cairn-99.0.0-linux-{archive.rpartition("-")[2]}'
     newer.symlink_to(archive)
     root = Root(t)
     root.install('rpm', 'systemd')
     for name, path in (('old', archive), ('new', newer)):
         (t.dir / name).mkdir()
-        t.run([ROOT / 'tools/rpm.sh', path, name], env=PROXY_ENV, timeout=HANG_S * 15)
+        t.run([ROOT / 'tools/release/rpm.sh', path, name], env=PROXY_ENV, timeout=HANG_S * 15)
         root.write(f'/srv/{name}.rpm', next((t.dir / name).iterdir()).read_bytes())
     root.run('''set -ex
         rpm -i --nodeps /srv/old.rpm  # Debian's packages are not in the RPM database

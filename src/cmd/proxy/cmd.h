@@ -6,7 +6,7 @@
  * starts its proxy and runs the event loop. A signal stops it gracefully, and the process then
  * exits by the same signal.
  *
- * Thread: main. See cli.md 1.10, 1.11; test/e2e/proxy_test.py.
+ * Thread: main. See cli.md 1.10, 1.11; test/e2e/protocol/proxy_test.py.
  */
 #ifndef CMD_PROXY_CMD_H
 #define CMD_PROXY_CMD_H

@@ -5,7 +5,7 @@
  * Unless --insecure-discovery is set, an endpoint must present a TLS certificate for the domain, or
  * it is dropped with a warning. If none remains, the caller falls back to --endpoints, as in etcd.
  *
- * Thread: main; blocks, so use it only at startup. See cli.md 1.10; test/e2e/discovery_test.py.
+ * Thread: main; blocks, so use it only at startup. See cli.md 1.10; test/e2e/members/discovery_test.py.
  */
 #ifndef CMD_PROXY_CMD_DISCOVERY_H
 #define CMD_PROXY_CMD_DISCOVERY_H

@@ -5,7 +5,7 @@
  * Errors: functions return PROXY_RC_ERROR after writing etcd's message to stderr or the log.
  * Ownership: the struct starts zeroed and outlives the proxy.
  * Thread: main. Certificate files are reloaded on the worker pool (certificates/server_tls.h).
- * See cli.md 1.11; test/e2e/proxy_test.py.
+ * See cli.md 1.11; test/e2e/protocol/proxy_test.py.
  */
 #ifndef CMD_PROXY_CMD_TLS_H
 #define CMD_PROXY_CMD_TLS_H

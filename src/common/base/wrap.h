@@ -3,7 +3,7 @@
  * Word wrapping for help texts. Widths are in columns, and the text is assumed to be ASCII. A word
  * that is wider than the line is never split, so that URLs and flags can be copied.
  *
- * Thread: any. Tests: test/unit/cli/cli_test.c, test/e2e/help_test.py.
+ * Thread: any. Tests: test/unit/cli/cli_test.c, test/e2e/commands/help_test.py.
  */
 #ifndef BASE_WRAP_H
 #define BASE_WRAP_H

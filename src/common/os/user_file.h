@@ -2,7 +2,7 @@
  *
  * Reads a user's settings file together with its owner and permissions.
  *
- * Thread: any. See test/e2e/ctl_config_test.py.
+ * Thread: any. See test/e2e/commands/ctl_config_test.py.
  */
 #ifndef OS_USER_FILE_H
 #define OS_USER_FILE_H

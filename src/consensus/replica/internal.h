@@ -3,7 +3,7 @@
  * Private state of a replica.
  *
  * Each part of struct replica belongs to the file named in its comment. No other file accesses its
- * fields, which tools/layers.py enforces.
+ * fields, which tools/check/layers.py enforces.
  */
 #ifndef REPLICA_INTERNAL_H
 #define REPLICA_INTERNAL_H

@@ -7,7 +7,7 @@
  *
  * Usage: autopilot_create, autopilot_start, autopilot_stop before driver_stop, and
  * autopilot_destroy after the driver has stopped.
- * Thread: main. See docs/internals/join.md; test/e2e/self_replace_test.py.
+ * Thread: main. See docs/internals/join.md; test/e2e/members/self_replace_test.py.
  */
 #ifndef AUTOPILOT_AUTOPILOT_H
 #define AUTOPILOT_AUTOPILOT_H

@@ -3,7 +3,7 @@
  * Unrestricted access to the components of the core's database, for the driver.
  *
  * The driver is the core's I/O half. It scrubs and defragments the backend, and attaches the
- * watchable store. tools/layers.py rejects this header in every other module. Tests and the
+ * watchable store. tools/check/layers.py rejects this header in every other module. Tests and the
  * simulator's checkers may include it. All other callers use core/db_access.h.
  *
  * Ownership: the pointers are borrowed, and become invalid when a snapshot replaces the database

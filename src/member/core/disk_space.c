@@ -17,7 +17,7 @@
  * Invariant: requests are rejected only at admission. Applying an entry never depends on the local
  * disk.
  *
- * See quota.c; docs/how-to/quota.md; test/e2e/full_disk_test.py.
+ * See quota.c; docs/how-to/quota.md; test/e2e/storage/full_disk_test.py.
  */
 #include "base/bytes.h"
 #include "base/log.h"

@@ -3,7 +3,7 @@
  * The state of the core and the functions that its files share. Private to the core module.
  *
  * Each sub-struct of struct core belongs to the file named in its comment. No other file may access
- * its fields; tools/layers.py enforces this.
+ * its fields; tools/check/layers.py enforces this.
  *
  * A member is *fenced* when its files were lost or its cluster was replaced: it leaves Raft and serves only `snapshot
  * save` (stop.c). `which` is always the type of a request, an enum wire_internal_field.

@@ -13,7 +13,7 @@
  * Invariants: fencing is final. A fenced member writes only through descriptors that it already
  * has, because the paths may belong to another member by now.
  *
- * Thread: main; check_run runs on the backend thread. See test/e2e/lost_files_test.py.
+ * Thread: main; check_run runs on the backend thread. See test/e2e/storage/lost_files_test.py.
  */
 #include <stdio.h>
 

@@ -6,7 +6,7 @@
  * condition_set. It is collected on demand from the modules that own the state, so nothing has to
  * be cleared and the outputs cannot disagree.
  *
- * Thread: any; a set belongs to its caller. See README.md; test/e2e/conditions_test.py triggers
+ * Thread: any; a set belongs to its caller. See README.md; test/e2e/server/conditions_test.py triggers
  * every row.
  */
 #ifndef HEALTH_CONDITIONS_H

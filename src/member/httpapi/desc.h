@@ -3,7 +3,7 @@
  * Descriptors for the JSON gateway: the fields of each protobuf message, the values of each enum,
  * and the routes from URL paths to gRPC methods.
  *
- * routes.def is written by hand. tools/api_tables.py generates messages.def from api/. These tables
+ * routes.def is written by hand. tools/generate/api_tables.py generates messages.def from api/. These tables
  * drive both transcoders, so no other code knows a field.
  *
  * Thread: any, because all data is constant. Source: client-api part 1 and 5.1.

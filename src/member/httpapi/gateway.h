@@ -15,7 +15,7 @@
  * That body never ends, so a unary or server-streaming call starts at its first JSON value. The end
  * of the call closes the connection, as in etcd without a close frame.
  *
- * Thread: main. Source: client-api 5. Tests: test/e2e/gateway_test.py, test/e2e/websocket_test.py,
+ * Thread: main. Source: client-api 5. Tests: test/e2e/protocol/gateway_test.py, test/e2e/protocol/websocket_test.py,
  * test/interop/gateway_comparison_test.py.
  */
 #ifndef HTTPAPI_GATEWAY_H

@@ -6,7 +6,7 @@
  * Create the object, then pass its handlers, filter and CORS callback to a net_server. The object
  * must outlive that server. All errors are reported as HTTP responses.
  *
- * Thread: main. Source: client-api 5, 6. Tests: test/e2e/gateway_test.py,
+ * Thread: main. Source: client-api 5, 6. Tests: test/e2e/protocol/gateway_test.py,
  * test/interop/gateway_comparison_test.py.
  */
 #ifndef HTTPAPI_HTTPAPI_H

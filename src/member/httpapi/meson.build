@@ -5,7 +5,7 @@ foreach name : ['header', 'mvccpb', 'kv', 'watch', 'lease', 'cluster', 'maintena
 endforeach
 # Generates messages.def from the .proto files.
 messages_def = custom_target('web_messages', output: 'messages.def', capture: true,
-  command: [find_program(meson.project_source_root() / 'tools/api_tables.py'), '@INPUT@'],
+  command: [find_program(meson.project_source_root() / 'tools/generate/api_tables.py'), '@INPUT@'],
   input: ['routes.def'] + web_protos)
 
 # The part that does not depend on a member, for unit tests and the fuzz target.

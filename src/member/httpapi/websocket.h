@@ -7,7 +7,7 @@
  * binary messages are equivalent, text is not checked for UTF-8, and there are no extensions.
  *
  * Thread: any, one at a time. Source: RFC 6455 sections 5 and 7. Tests:
- * test/fuzz/websocket_fuzz.c, test/e2e/websocket_test.py.
+ * test/fuzz/websocket_fuzz.c, test/e2e/protocol/websocket_test.py.
  */
 #ifndef HTTPAPI_WEBSOCKET_H
 #define HTTPAPI_WEBSOCKET_H

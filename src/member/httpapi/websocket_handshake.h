@@ -2,7 +2,7 @@
  *
  * The WebSocket opening handshake, and the auth token that it carries.
  *
- * Thread: main. Source: RFC 6455 section 4.2; client-api 5.1. Tests: test/e2e/websocket_test.py.
+ * Thread: main. Source: RFC 6455 section 4.2; client-api 5.1. Tests: test/e2e/protocol/websocket_test.py.
  */
 #ifndef HTTPAPI_WEBSOCKET_HANDSHAKE_H
 #define HTTPAPI_WEBSOCKET_HANDSHAKE_H

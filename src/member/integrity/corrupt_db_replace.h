@@ -20,7 +20,7 @@
  *   does not vote again in the sender's term.
  *
  * Thread: one at a time, while no member runs on the directory. All functions block. See
- * storage-formats 4.4; sim/scenarios/corruption.c; test/e2e/db_resync_test.py.
+ * storage-formats 4.4; sim/scenarios/corruption.c; test/e2e/storage/db_resync_test.py.
  */
 #ifndef INTEGRITY_CORRUPT_DB_REPLACE_H
 #define INTEGRITY_CORRUPT_DB_REPLACE_H

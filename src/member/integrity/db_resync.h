@@ -17,7 +17,7 @@
  * database is unchanged or as R2 of integrity/corrupt_db_replace.h describes.
  *
  * Thread: main. See docs/how-to/repair-corruption.md; sim/scenarios/corruption.c;
- * test/e2e/db_resync_test.py.
+ * test/e2e/storage/db_resync_test.py.
  */
 #ifndef INTEGRITY_DB_RESYNC_H
 #define INTEGRITY_DB_RESYNC_H

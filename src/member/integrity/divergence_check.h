@@ -25,7 +25,7 @@
  * local chunk and DIVERGENCE_CHECK_RESPONSES_MAX chunks for peers are read at a time.
  *
  * Thread: main; workers read the digests. See test/unit/node/integrity_test.c,
- * test/e2e/divergence_test.py.
+ * test/e2e/storage/divergence_test.py.
  */
 #ifndef INTEGRITY_DIVERGENCE_CHECK_H
 #define INTEGRITY_DIVERGENCE_CHECK_H

@@ -9,7 +9,7 @@
  * Invariants: one round of version requests runs at a time, and versions_pending counts those in
  * flight. The peer server stops once, after the driver.
  *
- * See peer-protocol 2, 6; test/e2e/membership_test.py.
+ * See peer-protocol 2, 6; test/e2e/members/membership_test.py.
  */
 #include "node/internal.h"
 #include "base/log.h"

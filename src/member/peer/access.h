@@ -9,7 +9,7 @@
  * --backup-plain-peers is set.
  *
  * Ownership: the caller owns struct peer_access, which needs no cleanup.
- * Thread: main. See SECURITY.md; test/e2e/peer_access_test.py.
+ * Thread: main. See SECURITY.md; test/e2e/security/peer_access_test.py.
  */
 #ifndef PEER_ACCESS_H
 #define PEER_ACCESS_H

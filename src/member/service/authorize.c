@@ -15,7 +15,7 @@
  *
  * Invariant: check_cost and the core see only authorized requests.
  *
- * Thread: main. Tests: test/e2e/information_leak_test.py, test/unit/service/auth_test.c.
+ * Thread: main. Tests: test/e2e/security/information_leak_test.py, test/unit/service/auth_test.c.
  */
 #include "service/internal.h"
 

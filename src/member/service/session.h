@@ -18,7 +18,7 @@
  * LIMIT_SESSIONS, LIMIT_WATCHES.
  *
  * Thread: main. Source: client-api 2.7. Tests: test/unit/service/lock_test.c,
- * test/e2e/lock_test.py.
+ * test/e2e/commands/lock_test.py.
  */
 #ifndef SERVICE_SESSION_H
 #define SERVICE_SESSION_H

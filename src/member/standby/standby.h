@@ -19,7 +19,7 @@
  * - S9: Users that are known to be stale get no keys.
  * Apply enforces S1 and S4. This module asserts S2, S3 and S6 to S8.
  *
- * Thread: main. See test/e2e/standby_test.py; test/unit/standby.
+ * Thread: main. See test/e2e/standby/standby_test.py; test/unit/standby.
  */
 #ifndef STANDBY_STANDBY_H
 #define STANDBY_STANDBY_H

@@ -3,7 +3,7 @@
  * The parts of struct state_machine, private to the module.
  *
  * Each part belongs to the file named next to it, and no other file may access its fields.
- * tools/layers.py checks this.
+ * tools/check/layers.py checks this.
  */
 #ifndef STATE_MACHINE_INTERNAL_H
 #define STATE_MACHINE_INTERNAL_H

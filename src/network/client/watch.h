@@ -16,7 +16,7 @@
  * - I1 Every event is delivered once, in revision order.
  * - I2 A watch is freed as soon as its response with is_end is queued.
  *
- * Thread: the client's event loop. See client-api 3; cli.md 2.4 watch; test/e2e/ctl_watch_test.py.
+ * Thread: the client's event loop. See client-api 3; cli.md 2.4 watch; test/e2e/commands/ctl_watch_test.py.
  */
 #ifndef CLIENT_WATCH_H
 #define CLIENT_WATCH_H

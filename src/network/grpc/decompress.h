@@ -13,7 +13,7 @@
  * - I2: at most one message is partly decompressed: that of the first call of the first connection.
  *
  * Thread: the event loop of `env`.
- * See test/unit/grpc/protocol_violation_test.c; test/e2e/fairness_test.py.
+ * See test/unit/grpc/protocol_violation_test.c; test/e2e/limits/fairness_test.py.
  */
 #ifndef GRPC_DECOMPRESS_H
 #define GRPC_DECOMPRESS_H

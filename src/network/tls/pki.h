@@ -8,7 +8,7 @@
  *
  * Times are Unix seconds. Functions that can fail append the reason to `error`.
  * Thread: any, but not the event loop of a serving member.
- * See docs/internals/pki.md; RFC 5280; test/e2e/pki_test.py.
+ * See docs/internals/pki.md; RFC 5280; test/e2e/security/pki_test.py.
  */
 #ifndef TLS_PKI_H
 #define TLS_PKI_H

@@ -20,7 +20,7 @@
  *
  * The caller embeds struct audit. With the log off, all functions do nothing.
  *
- * Thread: main. See docs/how-to/audit-log.md; test/e2e/audit_test.py.
+ * Thread: main. See docs/how-to/audit-log.md; test/e2e/security/audit_test.py.
  */
 #ifndef AUDIT_AUDIT_H
 #define AUDIT_AUDIT_H

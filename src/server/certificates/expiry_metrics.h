@@ -3,7 +3,7 @@
  * Exports the validity periods of TLS certificates, CAs and CRLs, for a member and for the gRPC
  * proxy.
  *
- * Thread: main. See docs/how-to/monitoring.md; test/e2e/certificate_expiry_test.py.
+ * Thread: main. See docs/how-to/monitoring.md; test/e2e/security/certificate_expiry_test.py.
  */
 #ifndef CERTIFICATES_EXPIRY_METRICS_H
 #define CERTIFICATES_EXPIRY_METRICS_H

@@ -9,7 +9,7 @@
  * CAs verify them (protects_live_peers). Instead, a running member rejects a bundle that lacks the
  * CA of its own certificate, or that has a CA which it has retired.
  *
- * Thread: main, except cert_renewal_run. See docs/internals/pki.md; test/e2e/pki_test.py.
+ * Thread: main, except cert_renewal_run. See docs/internals/pki.md; test/e2e/security/pki_test.py.
  */
 #ifndef CERTIFICATES_RENEWAL_H
 #define CERTIFICATES_RENEWAL_H

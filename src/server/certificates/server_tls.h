@@ -9,7 +9,7 @@
  *
  * struct server_tls starts zeroed and must outlive the server and its event loop.
  *
- * Thread: main, unless noted. See cli.md 1.3, 1.6; test/e2e/tls_test.py.
+ * Thread: main, unless noted. See cli.md 1.3, 1.6; test/e2e/security/tls_test.py.
  */
 #ifndef CERTIFICATES_SERVER_TLS_H
 #define CERTIFICATES_SERVER_TLS_H

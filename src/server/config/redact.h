@@ -9,7 +9,7 @@
  * --discovery-user after a colon, and any URL query parameter whose name looks like that of a
  * secret.
  *
- * Thread: any. See test/e2e/secrets_test.py.
+ * Thread: any. See test/e2e/security/secrets_test.py.
  */
 #ifndef CONFIG_REDACT_H
 #define CONFIG_REDACT_H

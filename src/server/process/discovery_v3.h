@@ -11,7 +11,7 @@
  * all members compute the same list even if too many register at once. At most SCHEMA_MEMBERS_MAX
  * members are read per token.
  *
- * See cli.md 1.4; test/e2e/discovery_v3_test.py.
+ * See cli.md 1.4; test/e2e/members/discovery_v3_test.py.
  */
 #ifndef PROCESS_DISCOVERY_V3_H
 #define PROCESS_DISCOVERY_V3_H

@@ -14,7 +14,7 @@
  * the memory of the machine or the cgroup.
  *
  * Thread: main; a worker trims. See docs/how-to/hardware-and-tuning.md;
- * test/e2e/memory_test.py.
+ * test/e2e/limits/memory_test.py.
  */
 #ifndef PROCESS_MEMORY_H
 #define PROCESS_MEMORY_H

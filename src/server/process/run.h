@@ -9,7 +9,7 @@
  *
  * Usage: server_run_init, set the inputs, server_run, server_run_deinit.
  *
- * Thread: main. See cli.md 1.6-1.9; test/unit/process/run_test.c; test/e2e/flags_test.py.
+ * Thread: main. See cli.md 1.6-1.9; test/unit/process/run_test.c; test/e2e/server/flags_test.py.
  */
 #ifndef PROCESS_RUN_H
 #define PROCESS_RUN_H

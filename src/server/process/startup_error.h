@@ -7,7 +7,7 @@
  * each enum error_cause to a plain sentence and a next step. The original
  * error stays in the log line.
  *
- * Thread: main, at startup; it may read /proc. See test/e2e/user_messages_test.py.
+ * Thread: main, at startup; it may read /proc. See test/e2e/commands/user_messages_test.py.
  */
 #ifndef PROCESS_STARTUP_ERROR_H
 #define PROCESS_STARTUP_ERROR_H

@@ -7,7 +7,7 @@
  * After 3 s without a leader, it logs every 10 s how many voters are reachable and why each other
  * one is not.
  *
- * Thread: main. See test/e2e/user_messages_test.py.
+ * Thread: main. See test/e2e/commands/user_messages_test.py.
  */
 #ifndef PROCESS_STATUS_NOTIFY_H
 #define PROCESS_STATUS_NOTIFY_H

@@ -9,7 +9,7 @@
  *   any other path  404
  *
  * Ownership: the proxy owns the struct. Thread: main.
- * See cli.md 1.11; test/e2e/proxy_test.py.
+ * See cli.md 1.11; test/e2e/protocol/proxy_test.py.
  */
 #ifndef PROXY_HTTP_HANDLERS_H
 #define PROXY_HTTP_HANDLERS_H

@@ -8,7 +8,7 @@
  * auto-sync does not interrupt it.
  *
  * Ownership: the strings outlive the struct. Thread: main.
- * See cli.md 1.11; test/e2e/proxy_test.py.
+ * See cli.md 1.11; test/e2e/protocol/proxy_test.py.
  */
 #ifndef PROXY_MEMBERS_H
 #define PROXY_MEMBERS_H

@@ -6,7 +6,7 @@
  * upstream.h), and MemberList returns the proxies (members.h).
  *
  * Ownership: everything that the options point to outlives the proxy. Thread: main.
- * See cli.md 1.11; test/e2e/proxy_test.py.
+ * See cli.md 1.11; test/e2e/protocol/proxy_test.py.
  */
 #ifndef PROXY_PROXY_H
 #define PROXY_PROXY_H

@@ -14,7 +14,7 @@
  * Invariant I1: when one of the two calls ends, so does the other. A relay lives until both have
  * ended.
  * Limits: RELAY_METADATA_MAX headers and RELAY_QUEUE_BYTES of queued requests per call.
- * Thread: main. See cli.md 1.11; test/e2e/proxy_test.py.
+ * Thread: main. See cli.md 1.11; test/e2e/protocol/proxy_test.py.
  */
 #ifndef PROXY_RELAY_H
 #define PROXY_RELAY_H

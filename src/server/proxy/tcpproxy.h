@@ -17,7 +17,7 @@
  *   pair that was just accepted, unless it is the only one of its address.
  * - I2: a pair lives until both connections have had their on_close.
  *
- * Thread: main. See cli.md 1.10; test/unit/proxy/tcpproxy_test.c, test/e2e/proxy_test.py.
+ * Thread: main. See cli.md 1.10; test/unit/proxy/tcpproxy_test.c, test/e2e/protocol/proxy_test.py.
  */
 #ifndef PROXY_TCPPROXY_H
 #define PROXY_TCPPROXY_H

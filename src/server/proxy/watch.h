@@ -7,7 +7,7 @@
  * so a slow client does not delay others.
  *
  * Ownership: the proxy owns the struct. Thread: main. Limit: LIMIT_WATCHES over all streams.
- * See client-api 2.2; test/unit/proxy/upstream_test.c, test/e2e/proxy_test.py.
+ * See client-api 2.2; test/unit/proxy/upstream_test.c, test/e2e/protocol/proxy_test.py.
  */
 #ifndef PROXY_WATCH_H
 #define PROXY_WATCH_H

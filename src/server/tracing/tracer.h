@@ -13,7 +13,7 @@
  *
  * Invariant: keys are exported only if the call succeeded or authentication is off.
  * Limits: a sampled call holds about 1 KiB until it ends. The client's quota bounds its calls.
- * Thread: main. See docs/how-to/tracing.md; test/e2e/tracing_test.py.
+ * Thread: main. See docs/how-to/tracing.md; test/e2e/server/tracing_test.py.
  */
 #ifndef TRACING_TRACER_H
 #define TRACING_TRACER_H

@@ -9,7 +9,7 @@
 
 #define MARKER_PREFIX "cairn-built-in-pin="
 
-/* tools/image.py replaces "---" in the program's file with a version such as "3.5". The text must
+/* tools/release/image.py replaces "---" in the program's file with a version such as "3.5". The text must
  * occur exactly once there. It is volatile so that the compiler does not assume its value. */
 static const volatile char marker[] = MARKER_PREFIX "---";
 

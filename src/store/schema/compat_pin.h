@@ -6,7 +6,7 @@
  * of that minor version: it runs in a cluster of the same version, or of the previous one during a
  * rolling upgrade or downgrade.
  *
- * Thread: any. See architecture.md, Compatibility version; test/e2e/compat_pin_test.py.
+ * Thread: any. See architecture.md, Compatibility version; test/e2e/members/compat_pin_test.py.
  */
 #ifndef SCHEMA_COMPAT_PIN_H
 #define SCHEMA_COMPAT_PIN_H
@@ -18,7 +18,7 @@
 const struct compat_rules *compat_pin_find(const char *text);
 
 /* Returns the pin for the value of a setting. If `text` is NULL or empty, returns the built-in pin:
- * the version that tools/image.py wrote into this program, or NULL in an ordinary build. Any other
+ * the version that tools/release/image.py wrote into this program, or NULL in an ordinary build. Any other
  * text gives the result of compat_pin_find. */
 const struct compat_rules *compat_pin_resolve(const char *text);
 

@@ -8,7 +8,7 @@ cli_dep = declare_dependency(link_with: cli_lib, include_directories: inc,
   dependencies: cli_deps)
 
 # A separate library, because it changes with every commit.
-commit_c = vcs_tag(command: [files('../../../tools/git_commit_id.sh'), get_option('commit')], input: 'commit.c.in',
+commit_c = vcs_tag(command: [files('../../../tools/generate/git_commit_id.sh'), get_option('commit')], input: 'commit.c.in',
   output: 'commit.c', replace_string: '@COMMIT@', fallback: '')
 commit_lib = static_library('cairn_commit', commit_c, include_directories: inc, dependencies: [base_dep])
 commit_dep = declare_dependency(link_with: commit_lib, dependencies: [base_dep])

@@ -8,7 +8,7 @@
  * - The file's identities are used only if the caller gives none.
  * - The file's password and token never become flag values, which --debug prints.
  *
- * See docs/how-to/configure-cairnctl.md; test/e2e/ctl_config_test.py.
+ * See docs/how-to/configure-cairnctl.md; test/e2e/commands/ctl_config_test.py.
  */
 #include <string.h>
 

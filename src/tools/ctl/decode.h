@@ -2,7 +2,7 @@
  *
  * Readable Kubernetes objects: `get --decode` and `backup log --diff`.
  *
- * Thread: main. Tests: test/e2e/kube_decode_test.py.
+ * Thread: main. Tests: test/e2e/commands/kube_decode_test.py.
  */
 #ifndef CTL_DECODE_H
 #define CTL_DECODE_H

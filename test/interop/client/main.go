@@ -289,7 +289,7 @@ func main() {
 	clients := flag.Int("clients", 20, "")
 	seconds := flag.Int("seconds", 3, "")
 	state := flag.String("state", "torture.json", "")
-	certs := flag.String("certs", "", "directory created by tools/certs.sh")
+	certs := flag.String("certs", "", "directory created by tools/setup/certs.sh")
 	ops := flag.Int64("ops", 1<<40, "")
 	name := flag.String("name", "s", "")
 	pin := flag.Bool("pin", false, "each writer uses a single endpoint")

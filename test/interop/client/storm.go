@@ -20,7 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// certificates loads the client TLS configuration from a directory created by tools/certs.sh. It returns nil if dir is
+// certificates loads the client TLS configuration from a directory created by tools/setup/certs.sh. It returns nil if dir is
 // empty.
 func certificates(dir string) *tls.Config {
 	if dir == "" {

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the explanations and hints for failed calls. test/e2e/doctor_test.py provokes real ones.
+ * Tests of the explanations and hints for failed calls. test/e2e/commands/doctor_test.py provokes real ones.
  */
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Tests of the simulated bucket (sim/bucket): each injected fault has its documented effect and no
+ * Tests of the simulated bucket (sim/world/bucket): each injected fault has its documented effect and no
  * other.
  */
 #include <stdio.h>
@@ -148,5 +148,5 @@ int main(void)
         cmocka_unit_test_setup_teardown(simulates_outage_and_partition, setup, teardown),
         cmocka_unit_test_setup_teardown(retries_eventually_succeed, setup, teardown),
     };
-    return cmocka_run_group_tests_name("sim/bucket", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("sim/world/bucket", tests, NULL, NULL);
 }

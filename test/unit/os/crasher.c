@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Crashes on purpose, for test/e2e/crash_report_test.py.
+ * Crashes on purpose, for test/e2e/server/crash_report_test.py.
  *
  * usage: crasher main|worker fault|overflow|assertion
  */

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of v3lockpb.Lock and v3electionpb.Election over a fake core: their requests, which match
- * etcd's byte for byte, and the cleanup after a canceled call. test/e2e/lock_test.py covers the
+ * etcd's byte for byte, and the cleanup after a canceled call. test/e2e/commands/lock_test.py covers the
  * order of acquisition.
  */
 #include <setjmp.h>

@@ -618,5 +618,5 @@ int sim_disk_tests(void)
         cmocka_unit_test(trees_are_imported_and_exported),
         cmocka_unit_test(random_writes_agree_with_an_array),
     };
-    return cmocka_run_group_tests_name("sim/disk", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("sim/world/disk", tests, NULL, NULL);
 }

@@ -445,5 +445,5 @@ int sim_net_tests(void)
         cmocka_unit_test_setup_teardown(latency_delays_without_reordering, setup, teardown),
         cmocka_unit_test_setup_teardown(streams_survive_any_schedule, setup, teardown),
     };
-    return cmocka_run_group_tests_name("sim/net", tests, NULL, NULL);
+    return cmocka_run_group_tests_name("sim/world/net", tests, NULL, NULL);
 }

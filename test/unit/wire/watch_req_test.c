@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
  * Tests of the WatchRequest decoder (wire/watch_req). Watch behavior is tested in
- * test/e2e/watch_test.py.
+ * test/e2e/protocol/watch_test.py.
  */
 #include "wire/watch_req.h"
 

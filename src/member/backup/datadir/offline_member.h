@@ -8,7 +8,7 @@
  * database stays locked until close, so that no member can start on the directory.
  *
  * Thread: any; blocks on the disk.
- * See test/unit/core/wal_replay_test.c; test/e2e/quorum_loss_test.py.
+ * See test/unit/core/wal_replay_test.c; test/e2e/restore/quorum_loss_test.py.
  */
 #ifndef BACKUP_DATADIR_OFFLINE_MEMBER_H
 #define BACKUP_DATADIR_OFFLINE_MEMBER_H

@@ -6,7 +6,7 @@
  * repository's age.
  *
  * Thread: as in backup/reader/fetch.h; the calls block.
- * See test/e2e/backup_check_test.py.
+ * See test/e2e/backup/backup_check_test.py.
  */
 #include <inttypes.h>
 

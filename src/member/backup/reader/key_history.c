@@ -7,7 +7,7 @@
  * caller stops or the change log ends. A revision that overlapping segments share is reported once.
  *
  * Thread: as in backup/reader/fetch.h; the call blocks.
- * See test/e2e/backup_undo_test.py.
+ * See test/e2e/backup/backup_undo_test.py.
  */
 #include "backup/reader/fetch_internal.h"
 

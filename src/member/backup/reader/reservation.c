@@ -15,7 +15,7 @@
  * Errors: those of objstore/objstore.h, with the text appended to `error`. ERR_NET and ERR_IO are
  * tried up to five times.
  * Thread: as in backup/reader/fetch.h; the calls block.
- * See docs/reference/backup-format.md; test/e2e/restore_guard_test.py; sim/scenarios/two_clusters.c.
+ * See docs/reference/backup-format.md; test/e2e/restore/restore_guard_test.py; sim/scenarios/two_clusters.c.
  */
 #include "backup/reader/restored_cluster.h"
 #include "backup/reader/fetch_internal.h"

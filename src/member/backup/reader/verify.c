@@ -12,7 +12,7 @@
  *
  * Thread: as in backup/reader/fetch.h; the calls block.
  * See docs/reference/backup-format.md; test/unit/backup/verify_test.c,
- * test/e2e/backup_verify_test.py.
+ * test/e2e/backup/backup_verify_test.py.
  */
 #include "backup/reader/fetch_internal.h"
 

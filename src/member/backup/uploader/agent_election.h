@@ -12,7 +12,7 @@
  *
  * The struct is part of struct backup_agent. At most one request per peer is in flight.
  *
- * Thread: main. See test/unit/backup/uploader_election_test.c; test/e2e/backup_uploader_test.py;
+ * Thread: main. See test/unit/backup/uploader_election_test.c; test/e2e/backup/backup_uploader_test.py;
  * sim/scenarios/backup_faults.c, B2.
  */
 #ifndef BACKUP_UPLOADER_AGENT_ELECTION_H

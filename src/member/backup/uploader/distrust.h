@@ -8,7 +8,7 @@
  * all that the timeline holds at the observer's next full poll, and retried until it is stored.
  *
  * Ownership: the inputs are borrowed until distrust_stop. Thread: main.
- * See docs/internals/backup.md; test/e2e/backup_observed_test.py.
+ * See docs/internals/backup.md; test/e2e/backup/backup_observed_test.py.
  */
 #ifndef BACKUP_UPLOADER_DISTRUST_H
 #define BACKUP_UPLOADER_DISTRUST_H

@@ -18,7 +18,7 @@
  *
  * Ownership: the inputs are borrowed.
  * Thread: main.
- * See docs/internals/backup.md; test/e2e/backup_observed_test.py.
+ * See docs/internals/backup.md; test/e2e/backup/backup_observed_test.py.
  */
 #ifndef BACKUP_UPLOADER_OBSERVER_H
 #define BACKUP_UPLOADER_OBSERVER_H

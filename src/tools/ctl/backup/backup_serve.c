@@ -15,7 +15,7 @@
  * The copy is in a temporary directory (ctl/backup/tmpdir.h). SIGINT or SIGTERM stops the member. Before
  * the member starts, they remove the copy and end the program.
  *
- * See test/e2e/backup_serve_test.py.
+ * See test/e2e/backup/backup_serve_test.py.
  */
 #include <inttypes.h>
 #include <signal.h>

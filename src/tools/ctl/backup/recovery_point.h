@@ -14,7 +14,7 @@
  * deletion came shortly before that, the keys were deleted one by one or several times. Only the user
  * knows where the mistake began, so the error names the revisions to choose from.
  *
- * Thread: main. Tests: test/e2e/backup_undo_test.py.
+ * Thread: main. Tests: test/e2e/backup/backup_undo_test.py.
  */
 #ifndef CTL_BACKUP_RECOVERY_POINT_H
 #define CTL_BACKUP_RECOVERY_POINT_H

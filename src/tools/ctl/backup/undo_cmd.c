@@ -8,7 +8,7 @@
  * (ctl/backup/undo.h) and prints the plan, and --apply executes it. An interrupted run can be repeated,
  * because keys that are already reverted compare as equal.
  *
- * Tests: test/e2e/backup_undo_test.py.
+ * Tests: test/e2e/backup/backup_undo_test.py.
  */
 #include <inttypes.h>
 

@@ -13,7 +13,7 @@
  *    controller can replace a dependent that is still to come.
  * 5. Objects that such a namespace owns.
  *
- * Thread: any. Tests: test/e2e/backup_undo_test.py, test/interop/kube_undelete_test.py.
+ * Thread: any. Tests: test/e2e/backup/backup_undo_test.py, test/interop/kube_undelete_test.py.
  */
 #ifndef CTL_BACKUP_UNDO_KUBE_H
 #define CTL_BACKUP_UNDO_KUBE_H

@@ -13,7 +13,7 @@
  * `doctor` blocks by running the event loop, so the command's own loop calls it, and requests wait
  * for that. Relayed calls are asynchronous and continue meanwhile.
  *
- * Tests: test/e2e/console_test.py.
+ * Tests: test/e2e/commands/console_test.py.
  */
 #include <openssl/crypto.h>
 

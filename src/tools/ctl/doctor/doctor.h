@@ -18,7 +18,7 @@
  * The caller owns all strings, which must outlive the findings. Findings beyond DOCTOR_FINDINGS_MAX
  * are dropped.
  *
- * Thread: any. Tests: test/unit/ctl/doctor_test.c, test/e2e/doctor_test.py.
+ * Thread: any. Tests: test/unit/ctl/doctor_test.c, test/e2e/commands/doctor_test.py.
  */
 #ifndef CTL_DOCTOR_DOCTOR_H
 #define CTL_DOCTOR_DOCTOR_H

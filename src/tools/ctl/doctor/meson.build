@@ -8,7 +8,7 @@ console_files += meson.project_source_root() / 'docs/troubleshooting/doctor.md'
 
 # Embeds the console's files as C arrays.
 console_def = custom_target('web_console', output: 'console.def', capture: true,
-  command: [find_program(meson.project_source_root() / 'tools/embed.py'), '@INPUT@'],
+  command: [find_program(meson.project_source_root() / 'tools/generate/embed.py'), '@INPUT@'],
   input: [meson.project_source_root() / 'console/index.html'] + console_files)
 
 ctl_doctor_deps = [ctl_backup_dep]

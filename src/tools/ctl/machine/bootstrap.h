@@ -2,7 +2,7 @@
  *
  * `bootstrap`, which `install` also uses. Not available as etcdctl.
  *
- * Thread: main. See docs/internals/join.md; test/e2e/bootstrap_test.py.
+ * Thread: main. See docs/internals/join.md; test/e2e/members/bootstrap_test.py.
  */
 #ifndef CTL_MACHINE_BOOTSTRAP_H
 #define CTL_MACHINE_BOOTSTRAP_H

@@ -7,7 +7,7 @@
  * so an interrupted run can be repeated.
  *
  * Functions return 0, or an exit status with ctl.fail set. Strings live in the CLI's arena.
- * Thread: main. See docs/get-started/tls-cluster.md; test/e2e/install_test.py.
+ * Thread: main. See docs/get-started/tls-cluster.md; test/e2e/commands/install_test.py.
  */
 #ifndef CTL_MACHINE_INSTALL_H
 #define CTL_MACHINE_INSTALL_H
