@@ -306,6 +306,45 @@ static void earlier_targets_are_found_in_the_parent(void **state)
     buf_deinit(&error);
 }
 
+static void a_wrong_clock_never_selects_an_abandoned_timeline(void **state)
+{
+    (void)state;
+    enum { AMBIGUOUS = -1 };
+    static const struct {
+        const char *objects[3]; /* each timeline is the parent of the next */
+        int64_t time_s;
+        int got;
+    } cases[] = {
+        /* The clock was ahead during the restore. */
+        {{"i1@10 i3@9000", "i20@9010 i22@200 l25<22@300"}, 250, AMBIGUOUS},
+        {{"i1@10 i3@9000", "i20@9010 l22<20@200 l25<22@300"}, 250, AMBIGUOUS},
+        {{"i1@10 i3@9000", "i20@9010 i22@200 l25<22@300"}, 50, 0},
+        {{"i1@10 i3@100", "i20@9010 i22@200 l25<22@300"}, 250, 1},
+        {{"i1@10 i3@9000", "i20@9010", "i30@9020 i32@200 l35<32@300"}, 250, AMBIGUOUS},
+        /* It was behind. */
+        {{"i1@9000 i3@9100", "i20@10 i22@9200"}, 9050, AMBIGUOUS},
+        {{"i1@9000 i3@9100", "i20@10 i22@9200"}, 9200, 1},
+    };
+    for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
+        struct backup_timeline_info ends[3];
+        struct buf error = BUF_INIT;
+        size_t count = 0;
+        ends_make((const struct timeline[3]){{0}, {1}, {2}}, ends);
+        for (; count < 3 && cases[i].objects[count] != NULL; count++) {
+            struct backup_list l;
+            list_make(&l, cases[i].objects[count]);
+            backup_timeline_set_bounds(&ends[count], &l);
+            backup_list_deinit(&l);
+        }
+        const struct backup_target target = {BACKUP_TO_TIME, cases[i].time_s};
+        size_t at = count - 1;
+        int err = backup_timeline_for_target(ends, count, target, &at, &error);
+        assert_int_equal(err != 0 ? AMBIGUOUS : (int)at, cases[i].got);
+        assert_true(err == 0 || strstr(buf_cstr(&error), "--timeline") != NULL);
+        buf_deinit(&error);
+    }
+}
+
 static void revision_bump_exceeds_all_timelines(void **state)
 {
     (void)state;
@@ -327,6 +366,7 @@ int main(void)
         cmocka_unit_test(times_are_parsed),
         cmocka_unit_test(timelines_are_ordered_by_ancestry),
         cmocka_unit_test(earlier_targets_are_found_in_the_parent),
+        cmocka_unit_test(a_wrong_clock_never_selects_an_abandoned_timeline),
         cmocka_unit_test(revision_bump_exceeds_all_timelines),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

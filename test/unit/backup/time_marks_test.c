@@ -22,6 +22,8 @@ static const struct row {
     const char *objects[OBJECTS_MAX];
     int64_t time_s;
     int64_t revision;
+    bool has_other_timelines;
+    bool has_clock_skew;
 } rows[] = {
     {"on a mark", {"10-20@104 100=10 101=12 102=15 103=20"}, 102, 15},
     {"before the first", {"10-20@104 100=10 103=20"}, 99, REJECTED},
@@ -33,6 +35,23 @@ static const struct row {
     {"marks are missing", {"10-20@200 100=10 200=20"}, 150, REJECTED},
     {"within the precision", {"10-20@200 100=10 200=20"}, 102, 10},
     {"down, without writes", {"5-10@100 100=10", "10-20@900 899=10 900=20"}, 500, 10},
+    {"down or a jump, and other timelines",
+     {"5-10@100 100=10", "10-10@900 899=10 900=10"},
+     110,
+     REJECTED,
+     true},
+    {"a restart, and other timelines",
+     {"5-10@100 100=10", "10-10@130 129=10 130=10"},
+     110,
+     10,
+     true},
+    {"idle, and other timelines", {"10-10@900 100=10 900=10"}, 500, 10, true},
+    {"idle by a wrong clock, and other timelines",
+     {"10-10@900 100=10 900=10"},
+     500,
+     REJECTED,
+     true,
+     true},
     {"down, with writes", {"5-10@100 100=10", "10-20@900 899=12 900=20"}, 500, REJECTED},
     {"a paused uploader",
      {"5-10@100 100=10", "10-10@125 100=10", "10-20@112 100=10 110=15 111=20",
@@ -89,9 +108,11 @@ static void times_resolve_or_are_rejected(void **state)
     for (const struct row *r = rows; r < rows + ARRAY_LEN(rows); r++) {
         struct backup_segment logs[OBJECTS_MAX];
         struct backup_list list = {.segments = logs};
-        struct backup_time_search search = {.time_s = r->time_s};
+        struct backup_time_search search = {.time_s = r->time_s,
+                                            .has_other_timelines = r->has_other_timelines};
         struct backup_located_mark found;
         struct buf error = BUF_INIT;
+        head.has_clock_skew = r->has_clock_skew;
         for (; r->objects[list.segment_count] != NULL; list.segment_count++) {
             object_parse(r->objects[list.segment_count], &logs[list.segment_count], &head);
         }

@@ -133,7 +133,8 @@ static bool time_matches_base(struct replay *r, const struct backup_list *l)
 
 static int time_resolve(struct replay *r, const struct backup_list *l)
 {
-    struct backup_time_search search = {.time_s = r->target.at};
+    struct backup_time_search search = {.time_s = r->target.at,
+                                        .has_other_timelines = r->target.has_other_timelines};
     struct backup_located_mark found = {0};
     for (size_t i = 0; i < l->segment_count; i++) {
         struct backup_seal seal;
@@ -599,6 +600,7 @@ int backup_fetch_target(struct backup_fetch *f, const struct backup_timeline_inf
     if (err != 0) {
         return err;
     }
+    target.has_other_timelines = number == 0 && count > 1;
     err = number != 0 ? 0 : backup_timeline_for_target(timelines, count, target, out_chosen, error);
     if (err == 0) {
         err = backup_fetch_point(f, timelines[*out_chosen].timeline, target, path, out, error);

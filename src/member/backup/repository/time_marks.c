@@ -9,7 +9,8 @@
 enum {
     /* segments read on each side, because two uploaders interleave their names */
     NEIGHBORS = 3,
-    DISPUTE_SLACK_S = 8, /* the segment that holds the requested time ends after it */
+    DISPUTE_SLACK_S = 8,   /* the segment that holds the requested time ends after it */
+    UNRECORDED_MAX_S = 60, /* a longer period without marks may be a clock jump */
 };
 
 /* ---- recording ---- */
@@ -277,6 +278,15 @@ static bool neighbors_are_usable(const struct backup_time_search *s, const struc
            !is_overtaken(l, before->revision, after->time_s);
 }
 
+/* Returns true if the time lies in a long period for which this timeline has no reliable marks. A
+ * clock may have jumped over that period, and another timeline then has the real state. */
+static bool may_belong_elsewhere(const struct backup_time_search *s)
+{
+    return s->has_other_timelines && !s->agreed.first.is_set && s->after.is_set &&
+           !is_close(&s->before.mark, s->time_s) &&
+           s->after.mark.time_s - s->before.mark.time_s > UNRECORDED_MAX_S;
+}
+
 /* Completes the neighbors for an error message with the base backups. */
 static void neighbors_describe(const struct backup_time_search *s, const struct backup_list *l,
                                struct buf *error)
@@ -338,6 +348,15 @@ int backup_time_search_finish(const struct backup_time_search *s, const struct b
                        (!is_reached_again(l, jump, s->time_s) || outvotes_later(l, jump));
     if (has_bracket || (!s->bracket.first.is_set && neighbors_are_usable(s, l))) {
         *out = has_bracket ? s->bracket.first : s->before;
+        if (may_belong_elsewhere(s)) {
+            buf_printf(error,
+                       "cannot tell which timeline was in use at %s, because a clock was wrong "
+                       "or the cluster was stopped: ",
+                       time);
+            neighbors_describe(s, l, error);
+            buf_append_cstr(error, ". Choose a timeline with --timeline, or restore by revision");
+            return ERR_NOT_FOUND;
+        }
         if (!is_outvoted(s, l, out->mark.revision)) {
             return 0;
         }

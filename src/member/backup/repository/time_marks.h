@@ -84,6 +84,7 @@ struct backup_bracket {
 /* The state of a search for the revision at time_s. */
 struct backup_time_search {
     int64_t time_s;
+    bool has_other_timelines;          /* as in struct backup_target */
     struct backup_located_mark before; /* the latest mark at or before time_s */
     struct backup_located_mark after;  /* the earliest mark after it */
     struct backup_bracket bracket;
@@ -95,7 +96,7 @@ struct backup_time_search {
 
 /* Returns true if the marks of l->segments[i] may be relevant to `time_s`. */
 bool backup_time_is_near(const struct backup_list *l, size_t i, int64_t time_s);
-/* Adds the marks of a verified object.  The search begins zeroed, with time_s set. */
+/* Adds the marks of a verified object.  The search begins zeroed, with its first two fields set. */
 void backup_time_search_add(struct backup_time_search *s, const struct backup_segment *object,
                             const struct backup_header *header);
 /* Returns the mark that gives the revision at time_s.  `l` is the listing for that time.

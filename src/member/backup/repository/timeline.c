@@ -33,9 +33,21 @@ static void end_extend(struct backup_timeline_info *info, int64_t revision, int6
     }
 }
 
+static int64_t earliest_s(const struct backup_timeline_info *info)
+{
+    return info->first_time_s - info->setback_s;
+}
+
+static void setback_extend(struct backup_timeline_info *info, int64_t revision, int64_t time_s)
+{
+    if (revision > info->first_revision && time_s < earliest_s(info)) {
+        info->setback_s = info->first_time_s - time_s;
+    }
+}
+
 void backup_timeline_set_bounds(struct backup_timeline_info *info, const struct backup_list *l)
 {
-    info->revision = info->time_s = info->first_revision = info->first_time_s = 0;
+    info->revision = info->time_s = info->first_revision = info->first_time_s = info->setback_s = 0;
     for (size_t i = l->base_count; i > 0; i--) {
         const struct backup_listed_base *s = &l->bases[i - 1];
         if (backup_is_complete(s)) {
@@ -43,6 +55,12 @@ void backup_timeline_set_bounds(struct backup_timeline_info *info, const struct 
             info->first_revision = s->name.revision;
             info->first_time_s = s->name.time_s;
         }
+    }
+    for (size_t i = 0; i < l->base_count; i++) {
+        setback_extend(info, l->bases[i].name.revision, l->bases[i].name.time_s);
+    }
+    for (size_t i = 0; i < l->segment_count; i++) {
+        setback_extend(info, l->segments[i].to, l->segments[i].time_s);
     }
     if (l->segment_count > 0) {
         end_extend(info, l->segments[l->segment_count - 1].to,
@@ -308,7 +326,7 @@ static bool belongs_to_parent(const struct backup_timeline_info *child,
 {
     bool has_base = child->first_revision != 0;
     if (t.kind == BACKUP_TO_TIME) {
-        return (!has_base || t.at < child->first_time_s) && t.at <= parent->time_s;
+        return (!has_base || t.at < earliest_s(child)) && t.at <= parent->time_s;
     }
     /* After a revision bump no revision number is used twice.  Without one, only the revisions that
      * both timelines share are unambiguous. */
@@ -323,7 +341,7 @@ static bool is_claimed_twice(const struct backup_timeline_info *child,
                              const struct backup_timeline_info *parent, struct backup_target t)
 {
     return t.kind == BACKUP_TO_TIME && !child->origin.is_same_cluster &&
-           child->first_revision != 0 && t.at >= child->first_time_s && t.at <= parent->time_s;
+           child->first_revision != 0 && t.at >= earliest_s(child) && t.at <= parent->time_s;
 }
 
 /* Returns true if the target is after the end of the parent and before the child's first base
@@ -332,7 +350,7 @@ static bool is_between(const struct backup_timeline_info *child,
                        const struct backup_timeline_info *parent, struct backup_target t)
 {
     if (t.kind == BACKUP_TO_TIME) {
-        return t.at > parent->time_s && t.at < child->first_time_s;
+        return t.at > parent->time_s && t.at < earliest_s(child);
     }
     return t.kind == BACKUP_TO_REVISION && parent->revision != 0 && t.at > parent->revision &&
            t.at < child->first_revision && !belongs_to_parent(child, parent, t);
@@ -345,7 +363,7 @@ static bool covers_target(const struct backup_timeline_info *info, struct backup
         return false;
     }
     if (t.kind == BACKUP_TO_TIME) {
-        return t.at >= info->first_time_s && t.at <= info->time_s;
+        return t.at >= earliest_s(info) && t.at <= info->time_s;
     }
     return t.kind == BACKUP_TO_REVISION && t.at >= info->first_revision && t.at <= info->revision;
 }

@@ -87,6 +87,8 @@ struct backup_timeline_info {
     struct backup_json_seal seal; /* of the origin object */
     int64_t first_revision;       /* of the oldest complete base backup; 0: none */
     int64_t first_time_s;
+    /* How long before first_time_s a later object is dated, because a clock went backward. */
+    int64_t setback_s;
 };
 
 /* Returns true if both end at the same revision and time. */
@@ -191,6 +193,7 @@ struct backup_target {
     int64_t revision; /* at that time */
     /* segment with the mark; `to` 0: a base backup has exactly that time */
     struct backup_segment mark_object;
+    bool has_other_timelines; /* the timeline was chosen by this time, from several */
 };
 
 /* Returns true for a time whose revision is not known yet. */
