@@ -12,6 +12,7 @@
 
 #include "backup/reader/restored_cluster.h"
 #include "backup/datadir/new_cluster.h"
+#include "backup/repository/timeline.h"
 #include "base/error_text.h"
 #include "base/log.h"
 #include "bolt/whole_file.h"
@@ -56,7 +57,8 @@ static int point_check(const struct backup_dry_run *d, const char *target,
 }
 
 /* A healthy backup may lack a time, for example because the cluster was stopped. That is
- * ERR_CORRUPT if the search also met an invalid object before the verified base backup. */
+ * ERR_CORRUPT if the search also met an invalid object before the verified base backup. A time that two
+ * timelines cover (ERR_INVALID) fails the check, unless a later one remains to be tried. */
 static int time_try(const struct backup_dry_run *d, int64_t from_s, int64_t to_s, struct buf *error)
 {
     /* The last second of the change log may not be recorded yet. */
@@ -66,11 +68,15 @@ static int time_try(const struct backup_dry_run *d, int64_t from_s, int64_t to_s
         struct backup_point point;
         char time[BACKUP_RFC3339_BYTES];
         backup_time_rfc3339(target.at, time);
-        int err = backup_fetch_point(d->fetch, d->timeline, target, d->path, &point, error);
+        size_t chosen;
+        int err = backup_fetch_target(d->fetch, d->timelines, d->timeline_count, d->number, target,
+                                      d->path, &chosen, &point, error);
         if (err == 0) {
             return point_check(d, time, &point, error);
         }
-        if (err != ERR_NOT_FOUND && err != ERR_CORRUPT) {
+        bool can_skip =
+            err == ERR_NOT_FOUND || err == ERR_CORRUPT || (err == ERR_INVALID && i == 0);
+        if (!can_skip) {
             return error_append(error, err, " (in the test restore to %s)", time);
         }
         buf_printf(d->report, "test restore to %s: skipped, because %s\n", time, buf_cstr(error));
@@ -88,7 +94,15 @@ static int encrypted_try(const struct backup_dry_run *d, const struct backup_ver
     const struct backup_target target = {BACKUP_TO_TIME, v->base_time_s};
     struct backup_list list;
     uint64_t bump;
-    int err = backup_fetch_list(d->fetch, d->timeline, target, &list, error);
+    size_t chosen = d->chosen;
+    const struct backup_target end = {BACKUP_TO_TIME, d->timelines[chosen].time_s};
+    int err = d->number != 0 ? 0
+                             : backup_timeline_for_target(d->timelines, d->timeline_count, end,
+                                                          &chosen, error);
+    if (err != 0) {
+        return error_append(error, err, " (in the test restore to the newest time)");
+    }
+    err = backup_fetch_list(d->fetch, d->timelines[d->chosen].timeline, target, &list, error);
     if (err != 0) {
         return err;
     }
@@ -105,7 +119,8 @@ int backup_dry_run(const struct backup_dry_run *d, const struct backup_verify_re
     }
     const struct backup_target latest = {.kind = BACKUP_LATEST};
     struct backup_point point;
-    int err = backup_fetch_point(d->fetch, d->timeline, latest, d->path, &point, error);
+    int err = backup_fetch_point(d->fetch, d->timelines[d->chosen].timeline, latest, d->path,
+                                 &point, error);
     if (err != 0) {
         return err;
     }

@@ -181,7 +181,10 @@ MUST_USE int backup_verify_publish(struct backup_fetch *f, struct backup_timelin
 
 struct backup_dry_run {
     struct backup_fetch *fetch;
-    struct backup_timeline timeline;
+    const struct backup_timeline_info *timelines;
+    size_t timeline_count;
+    uint32_t number;        /* of --timeline; 0: not given */
+    size_t chosen;          /* index of the timeline of `latest` */
     int64_t start_revision; /* from backup_restored_start_read */
     const char *path;       /* of a temporary database; it must not exist, and is removed again */
     struct buf *report;     /* gets one line per target */
@@ -190,7 +193,7 @@ struct backup_dry_run {
 /* Restores `latest` and a time, and checks each file as `cairnctl restore` does. `v` is the result
  * of backup_verify, and is not BACKUP_DIFFERS. With BACKUP_INTACT, no file can be built. A time
  * that is not recorded is reported, and is no error. Never writes to the repository.
- * Errors: those of backup_fetch_point, backup_restored_bump and restore_members_read. */
+ * Errors: those of backup_fetch_target, backup_restored_bump and restore_members_read. */
 MUST_USE int backup_dry_run(const struct backup_dry_run *d, const struct backup_verify_result *v,
                             struct buf *error);
 

@@ -12,7 +12,7 @@
 #include "ctl/settings.h"
 #include "utl/utl.h"
 
-enum { PROGRESS_MS = 2000, DAY_HOURS = 24 };
+enum { PROGRESS_MS = 2000, DAY_HOURS = 24, ROUNDING_S = 3 };
 
 /* Logs progress every PROGRESS_MS, so a fast download logs nothing. */
 static void on_progress(void *arg, size_t done, size_t count)
@@ -228,6 +228,11 @@ void backup_cmd_print_point(struct backup_cmd *c, const struct backup_point *p, 
     int64_t age_s = c->env->clock->ops->wall_ns(c->env->clock) / 1000000000 - p->time_s;
     buf_printf(c->out, "this recovery point is from timeline %" PRIu32 " and is ",
                p->timeline.number);
+    if (age_s < -ROUNDING_S) {
+        buf_append_cstr(
+            c->out, "dated in the future; its age is unknown, because a clock is or was wrong\n");
+        return;
+    }
     age_s = age_s < 0 ? 0 : age_s;
     if (age_s >= DAY_HOURS * 3600) {
         buf_printf(c->out, "%" PRId64 "d", age_s / 3600 / DAY_HOURS);

@@ -290,9 +290,10 @@ static int verify_report(struct backup_cmd *c, const struct backup_verify_result
     }
     int err = backup_verify_publish(&c->fetch, info->timeline, v, now_s, &text);
     if (err != 0) { /* a user with read-only access still gets the result */
-        log_warn("cannot write the verification result to the repository; the members' status and "
-                 "metrics will not show it",
-                 LOG_STR("error", buf_cstr(&text)));
+        log_warn(
+            "cannot write the verification result to the repository; the members' status and "
+            "metrics will not show it. `cairnctl restore` needs write access, and fails without it",
+            LOG_STR("error", buf_cstr(&text)));
     }
     buf_deinit(&text);
     if (v->outcome == BACKUP_EQUAL) {
@@ -340,7 +341,10 @@ static int check_run(struct backup_cmd *c)
         return err;
     }
     struct backup_dry_run run = {.fetch = &c->fetch,
-                                 .timeline = c->timelines[c->chosen].timeline,
+                                 .timelines = c->timelines,
+                                 .timeline_count = c->timeline_count,
+                                 .number = (uint32_t)cli_number(c->ctx, "timeline"),
+                                 .chosen = c->chosen,
                                  .path = cli_cstr(c->ctx, cli_text(c->ctx, "file")),
                                  .report = c->out};
     err = backup_restored_start_read(&c->fetch, c->timelines, c->timeline_count,
@@ -348,7 +352,7 @@ static int check_run(struct backup_cmd *c)
     if (err != 0) {
         return err;
     }
-    err = backup_verify(&c->fetch, run.timeline, run.path, &v, c->error);
+    err = backup_verify(&c->fetch, c->timelines[c->chosen].timeline, run.path, &v, c->error);
     if (err != 0) {
         return err;
     }
