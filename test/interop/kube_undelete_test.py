@@ -2,6 +2,7 @@
 import base64
 import collections
 import json
+import re
 import time
 
 import pytest
@@ -11,6 +12,7 @@ import conda
 from backups import start_with_backup
 from cairn_test import until
 from control_plane import ApiServer, ControllerManager, Kubelets
+from operations import titled
 
 KINDS = ('deployments,replicasets,statefulsets,controllerrevisions,pods,services,endpoints,endpointslices,jobs,cronjobs,'
          'persistentvolumeclaims,configmaps,secrets,serviceaccounts,roles,poddisruptionbudgets,widgets')
@@ -85,7 +87,7 @@ class Kubernetes:
         return {(o['kind'], o['metadata']['name'], o['metadata']['uid'], o['metadata'].get('deletionTimestamp')) for o in self.get(KINDS)}
 
     def undelete(self, *args, **options):
-        return self.store.ctl('backup', 'undelete', '--namespace=prod', *args, **options)
+        return self.store.ctl('undelete', '--namespace=prod', *args, **options)
 
     def assert_stays(self, uids):
         until('the workloads are ready', self.is_ready)
@@ -141,8 +143,9 @@ def test_decode_and_revert_all_keys(t):
     k.kubectl('delete', 'namespace', 'prod')
     k.store.ctl('backup', 'wait')
     time.sleep(max(0, old_at - time.monotonic()))
-    out, err, rc = k.store.ctl('backup', 'undelete', '--prefix=/registry/', '--overwrite', f'--to={revision}', '--apply', ok=False)
-    assert rc == 0 or 'modified them concurrently' in err, out + err  # the leases of the control plane, and IPAddresses
+    out, err, rc = k.store.ctl('undelete', '--prefix=/registry/', '--overwrite', f'--to={revision}', '--apply', ok=False)
+    # The allocation ranges are skipped, and the control plane writes its leases.
+    assert rc == 0 or 'were skipped' in err, out + err
     k.assert_stays(before)
 
 
@@ -156,10 +159,37 @@ def test_controllers_must_be_stopped(t, reason):
     k.kubectl('delete', 'namespace', 'prod')
     if reason == 'namespace exists':
         k.kubectl('create', 'namespace', 'prod')
+        until('the namespace is set up', lambda: k.get('serviceaccounts'))
+    else:  # these show the current key of each resource
+        k.kubectl('-n', 'default', 'apply', '-f', '-', input='\n'.join(map(json.dumps, [item('v1', 'Secret', 'probe'), *(
+            item('apps/v1', kind, 'probe', spec=workload('probe') | {'replicas': 0}) for kind in ('Deployment', 'StatefulSet'))])))
+        until('the probes have dependents', lambda: len(k.get('rs,controllerrevisions', '-n', 'default')) == 2)
     out, err, _ = k.undelete('--apply', ok=False)
     assert reason in out and 'Stop kube-controller-manager' in err
     assert 'still renews' in k.undelete('--apply', '--controllers-stopped', ok=False)[1] and not k.get('deployments')
     k.controllers.stop()
-    k.undelete('--apply', '--controllers-stopped', '--overwrite')
+    new = k.uids()
+    k.undelete('--apply', '--controllers-stopped')
+    k.start_controllers()
+    k.assert_stays(new | {o for o in before if o[:2] not in {n[:2] for n in new}})
+
+
+def test_a_stuck_namespace_and_a_deleted_definition(t):
+    """Runs the commands of the page."""
+    k = Kubernetes(t, deployments=1)
+
+    def run(block, target=''):
+        return t.run(['sh', '-ec', block.text], env={'PATH': f'{t.bin("cairnctl").parent}:/usr/bin:/bin', 'TARGET': str(target),
+                                                     'ETCDCTL_ENDPOINTS': k.store.endpoint})[0]
+    before = k.uids()
+    k.kubectl('delete', 'crd', 'widgets.example.com')
+    assert '2 applied' in run(*titled('how-to/undelete.md', 'Restore a deleted CustomResourceDefinition'))
+    k.assert_stays(before)
+    k.kubectl('patch', 'widget', 'w', '--type=merge', '-p', '{"metadata":{"finalizers":["example.com/stuck"]}}')
+    k.kubectl('delete', 'namespace', 'prod', '--wait=false')
+    until('only the Widget is left', lambda: len(k.uids()) == 1)
+    k.controllers.stop()
+    versions, cancel = titled('how-to/undelete.md', 'Cancel the deletion of a namespace')
+    run(cancel, int(re.findall(r'revision (\d+).*terminating', run(versions))[-1]) - 1)
     k.start_controllers()
     k.assert_stays(before)

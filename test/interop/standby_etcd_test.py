@@ -1,4 +1,7 @@
 """Tests --standby-of with real etcd as the source. `pytest -s` prints the faults and the hashes."""
+import concurrent.futures
+import json
+
 import pytest
 
 from cairn_test import until
@@ -123,3 +126,18 @@ def test_resumes_at_a_compacted_revision(t, version):
 def test_older_version_is_refused(t):
     s = Standby(Source(t, binary=str(t.reference('3.5.9')['etcd'])).create())
     assert 'runs etcd 3.5.9, but a standby needs a version from 3.5.16' in s.refusal() and not s.data_dir.exists()
+
+
+@pytest.mark.ci
+def test_undelete_into_a_busy_etcd(t):
+    source = Source(t, binary=str(t.reference('3.7')['etcd']), has_auth=False).create()
+    s = Standby(source, has_backup=True, args=['--backup-interval=4s']).start()
+    for name in ('kube-system', 'prod'):
+        source.ctl('put', f'/registry/namespaces/{name}', json.dumps({'metadata': {'uid': name}}))
+    s.catch_up()
+    s.ctl('backup', 'wait')
+    source.ctl('del', '/registry/namespaces/prod')
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        undelete = pool.submit(source.ctl, 'undelete', f'file://{s.repository}', '--namespace=prod', '--apply')
+        until('the command ends', lambda: source.ctl('put', 'busy', '1') and undelete.done())
+    assert '1 applied' in undelete.result()[0]

@@ -93,3 +93,11 @@ int text_parse_duration(struct slice s, int64_t *out_ns, struct buf *error)
     }
     return 0;
 }
+
+void text_escape(struct buf *out, struct slice text)
+{
+    struct buf quoted = BUF_INIT;
+    gocompat_quote(&quoted, text);
+    buf_append(out, quoted.data + 1, quoted.len - 2);
+    buf_deinit(&quoted);
+}

@@ -18,6 +18,8 @@
 
 /* Appends a character in single quotes, like Go's %q. */
 void text_quote_rune(struct buf *out, uint32_t rune);
+/* Appends `text` with Go's escapes, so that it cannot send control sequences to a terminal. */
+void text_escape(struct buf *out, struct slice text);
 /* Appends each byte as an escape, such as \x66\x6f. */
 void text_hex_bytes(struct buf *out, struct slice s);
 

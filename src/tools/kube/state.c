@@ -7,6 +7,10 @@
 /* Fields of runtime.Unknown, of every object, and of ObjectMeta. */
 enum { UNKNOWN_RAW = 2, OBJECT_METADATA = 1, METADATA_DELETION = 9 };
 
+/* "k8s:enc:PROVIDER:VERSION:NAME:" precedes the ciphertext. With KMS v2, NAME is the plugin's, and a
+ * message with the ID of its key follows. */
+enum { PREFIX_COLONS = 5, PREFIX_BYTES_MAX = 512, ENCRYPTED_KEY_ID = 2 };
+
 /* Finds the last occurrence of a field, as protobuf requires. Returns false if it is absent or the
  * message is malformed. */
 static bool message_field(struct slice in, uint32_t field, struct slice *out)
@@ -79,4 +83,27 @@ enum kube_state kube_state_of(struct slice value)
         return protobuf_state(slice_skip(value, magic.len));
     }
     return value.len > 0 && value.data[0] == '{' ? json_state(value) : KUBE_OTHER;
+}
+
+void kube_encoding_of(struct slice value, struct buf *out)
+{
+    enum kube_state state = kube_state_of(value);
+    if (state == KUBE_CBOR) {
+        buf_append_cstr(out, "CBOR");
+    }
+    if (state != KUBE_ENCRYPTED) {
+        return;
+    }
+    size_t n = 0;
+    for (unsigned colons = 0; colons < PREFIX_COLONS && n < value.len && n < PREFIX_BYTES_MAX;
+         n++) {
+        colons += value.data[n] == ':';
+    }
+    buf_append(out, value.data, n - 1);
+    struct slice key_id;
+    if (slice_has_prefix(value, SLICE_LIT("k8s:enc:kms:v2:")) &&
+        message_field(slice_skip(value, n), ENCRYPTED_KEY_ID, &key_id)) {
+        buf_append_byte(out, ':');
+        buf_append_slice(out, key_id);
+    }
 }

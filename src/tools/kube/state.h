@@ -17,7 +17,7 @@
 #ifndef KUBE_STATE_H
 #define KUBE_STATE_H
 
-#include "base/slice.h"
+#include "base/buf.h"
 
 #define KUBE_PROTOBUF_MAGIC "k8s\0"
 
@@ -31,5 +31,8 @@ enum kube_state {
 
 /* Classifies a stored value. Any input is safe; what cannot be parsed is KUBE_OTHER. */
 enum kube_state kube_state_of(struct slice value);
+/* Appends what kube-apiserver needs to read a value: "CBOR", or the provider and the name of the
+ * encryption key, such as "k8s:enc:aescbc:v1:key1". Appends nothing for any other value. */
+void kube_encoding_of(struct slice value, struct buf *out);
 
 #endif

@@ -21,6 +21,7 @@
 #include "membership/initial_cluster.h"
 #include "os/os.h"
 #include "backup/datadir/new_cluster.h"
+#include "utl/tmpdir.h"
 
 enum {
     /* above any revision that a client can have seen; see
@@ -31,8 +32,6 @@ enum {
     SECONDS_END = 19, /* offsets in 2026-01-02T03:04:05.678901Z */
     ZONE_AT = 26,
 };
-
-#define LOCK_NAME "recovering" /* lock file in the working directory */
 
 const struct cli_flag utl_recover_flags[] = {
     {"wal-dir", 0, CLI_STRING, NULL, "WAL directory (default: inside the data directory)"},
@@ -442,109 +441,37 @@ static int output_path_check(struct recover *r)
     return 0;
 }
 
-/* Removes the files of a `recover` that was killed. The caller holds the lock. */
-static int leftover_remove(struct recover *r, const char *dir, const struct strv *leftovers)
+static int recover_in(struct recover *r, const char *dir)
 {
-    int err = 0;
-    for (size_t i = 0; err == 0 && i < leftovers->count; i++) {
-        if (strcmp(leftovers->items[i], LOCK_NAME) != 0) {
-            char *path = env_path_join(dir, leftovers->items[i]);
-            err = env_remove_all(r->u->env->disk, path);
-            if (err != 0) {
-                buf_printf(r->error, "cannot remove %s: ", path);
-                os_append_errno(r->error);
-            }
-            mem_free(path);
-        }
-    }
-    return err;
-}
-
-/* Creates and locks the lock file, which stays open while the directory is in use. */
-static int lock_acquire(struct recover *r, const char *dir, struct env_file **out)
-{
-    struct env_disk *disk = r->u->env->disk;
-    char *lock_path = env_path_join(dir, LOCK_NAME);
-    int err = disk->ops->open(disk, lock_path, ENV_OPEN_WRITE | ENV_OPEN_CREATE, 0600, out);
-    mem_free(lock_path);
+    int err = offline_member_copy(r->u->env, &r->paths, dir, r->member.log_bytes, os_file_clone,
+                                  r->error);
     if (err != 0) {
-        *out = NULL;
-        buf_printf(r->error, "cannot write to %s: ", dir);
-        os_append_errno(r->error);
-    } else if ((*out)->ops->lock(*out, ENV_LOCK_OFD) == ERR_LOCKED) {
-        err = ERR_LOCKED;
-        buf_printf(r->error, "another `recover` command is writing %s", r->file);
+        buf_append_cstr(r->error,
+                        err == ERR_NO_SPACE ? ". Choose an output file on another disk" : "");
+        return err;
     }
-    return err;
-}
-
-/* Prepares the working directory: empty except for a locked file, by which the next run recognizes
- * the remains of a killed one. The caller closes *out unless it is NULL, even on failure. */
-static int work_dir_acquire(struct recover *r, const char *dir, struct env_file **out)
-{
-    struct env_disk *disk = r->u->env->disk;
-    struct strv leftovers = {0};
-    int err = disk->ops->mkdir(disk, dir, 0700);
-    *out = NULL;
-    if (err == ERR_EXISTS) {
-        err = env_list_names(disk, dir, &leftovers);
-        bool is_ours = err == 0 && (leftovers.count == 0 || strv_contains(&leftovers, LOCK_NAME));
-        if (!is_ours) {
-            buf_printf(r->error,
-                       "%s already exists and was not created by `recover`. Move it, or choose "
-                       "another file name",
-                       dir);
-            err = ERR_EXISTS;
-        }
-    } else if (err != 0) {
-        buf_printf(r->error, "cannot create %s: ", dir);
-        os_append_errno(r->error);
-    }
+    err = wal_apply(r, dir);
     if (err != 0) {
-        goto out;
+        return err;
     }
-    err = lock_acquire(r, dir, out);
-    if (err != 0) {
-        goto out;
-    }
-    err = leftover_remove(r, dir, &leftovers);
-out:
-    strv_deinit(&leftovers);
-    return err;
+    return snapshot_create(r, dir);
 }
 
 static int recover(struct recover *r)
 {
-    struct buf dir = BUF_INIT;
-    buf_printf(&dir, "%s.part", r->file);
-    struct env_file *lock_file = NULL;
     int err = output_path_check(r);
+    if (err != 0) {
+        return err;
+    }
+    struct buf name = BUF_INIT;
+    struct tmpdir dir;
+    buf_printf(&name, "%s.part", r->file);
+    err = tmpdir_open(&dir, r->u->env, buf_cstr(&name), r->error);
     if (err == 0) {
-        err = work_dir_acquire(r, buf_cstr(&dir), &lock_file);
+        err = recover_in(r, dir.copy);
     }
-    if (err == 0) {
-        err = offline_member_copy(r->u->env, &r->paths, buf_cstr(&dir), r->member.log_bytes,
-                                  os_file_clone, r->error);
-        buf_append_cstr(r->error,
-                        err == ERR_NO_SPACE ? ". Choose an output file on another disk" : "");
-        if (err == 0) {
-            err = wal_apply(r, buf_cstr(&dir));
-        }
-        if (err == 0) {
-            err = snapshot_create(r, buf_cstr(&dir));
-        }
-        if (env_remove_all(r->u->env->disk, buf_cstr(&dir)) != 0) {
-            struct buf cause = BUF_INIT;
-            os_append_errno(&cause);
-            log_warn("cannot remove the temporary copy", LOG_STR("path", buf_cstr(&dir)),
-                     LOG_STR("error", buf_cstr(&cause)));
-            buf_deinit(&cause);
-        }
-    }
-    if (lock_file != NULL) {
-        lock_file->ops->close(lock_file);
-    }
-    buf_deinit(&dir);
+    tmpdir_close(&dir);
+    buf_deinit(&name);
     return err;
 }
 

@@ -21,7 +21,6 @@ def test_check_takes_the_steps_of_a_restore(t):
 
     def check(**options):
         result = run_backup(t, 'check', s3.url, env=KEYS, **options)
-        assert not (t.dir / 'backup-check.tmp').exists()
         return result
 
     s3.reject = lambda handler, body: handler.command != 'GET' and (403, b'<Error><Code>AccessDenied</Code></Error>')

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""Tests `cairnctl backup undelete`. It resets keys of a running cluster to a recovery point and
+"""Tests `cairnctl undelete`. It resets keys of a running cluster to a recovery point and
 never overwrites concurrent writes.
 """
 import base64
@@ -80,7 +80,7 @@ def test_undelete_a_namespace(t):
     s.ctl('del', ns)
     s.ctl('del', '/registry/pods/production/x')  # an unrelated deletion
     wait_for_revision(t, url, put(s, 'later', '1'))
-    args = ['backup', 'undelete', url, '--before-delete', ns, '--match', '/registry/*/prod/*']
+    args = ['undelete', url, '--before-delete', ns, '--match', '/registry/*/prod/*']
     after = state(s)
     out = s.ctl(*args)[0]
     assert summary_counts(out) == [7, 0, 0] and 'nothing was changed' in out, out
@@ -97,11 +97,10 @@ def test_undelete_a_namespace(t):
     encrypted = put(s, 'sealed', 'k8s:enc:aescbc:v1:key1:xyz')
     s.ctl('del', 'sealed')
     wait_for_revision(t, url, put(s, 'later', '2'))
-    assert '1 applied' in s.ctl('backup', 'undelete', url, '--before-delete', ns, '--apply')[0]
-    err = s.ctl('backup', 'undelete', url, '--before-delete', 'sealed', ok=False)
+    assert '1 applied' in s.ctl('undelete', url, '--before-delete', ns, '--apply')[0]
+    err = s.ctl('undelete', url, '--before-delete', 'sealed', ok=False)
     assert err[2] != 0 and 'Kubernetes encrypts the values' in err[1], err
-    assert '1 applied' in s.ctl('backup', 'undelete', url, '--to', str(encrypted), '--prefix', 'sealed', '--apply')[0]
-    assert not (t.dir / 'backup-undo.tmp').exists()
+    assert 'no live object shows' in s.ctl('undelete', url, '--to', str(encrypted), '--prefix', 'sealed')[0]
 
 
 def put_object(s, path, owner=None, **fields):
@@ -113,15 +112,17 @@ def put_object(s, path, owner=None, **fields):
 @pytest.mark.nightly
 def test_order_and_losses_of_a_namespace(t):
     s, _ = start_with_backup(t)
-    order = ['example.com/widgets/prod/w', 'statefulsets/prod/db', 'persistentvolumeclaims/prod/data', 'namespaces/prod']
+    order = ['configmaps/prod/c', 'statefulsets/prod/db', 'persistentvolumeclaims/prod/data', 'namespaces/prod']
     put_object(s, order[3])
     put_object(s, order[2], 'db', kind='PersistentVolumeClaim', spec={'volumeName': 'v1'})
     put_object(s, order[1])
-    put_object(s, order[0], 'tenant')
+    put_object(s, order[0])
+    put_object(s, 'example.com/widgets/prod/w')
+    put_object(s, 'secrets/prod/s', 'tenant')
     put_object(s, 'services/specs/prod/web', spec={'ports': [{'nodePort': 30080}]})
     for other in ('example.com/prod/cluster-scoped', 'pods/other/prod', 'pods/production/x'):
         put_object(s, other)
-    undelete = ['backup', 'undelete', '--namespace=prod']
+    undelete = ['undelete', '--namespace=prod']
     assert 'was not deleted' in s.ctl(*undelete, ok=False)[1]
     put(s, '/registry/namespaces/prod', kube_object('prod', True))
     assert 'still terminating' in s.ctl(*undelete, ok=False)[1]
@@ -131,7 +132,7 @@ def test_order_and_losses_of_a_namespace(t):
     for text in ('1       0  PersistentVolumeClaim\n', 'its volume v1 was deleted', 'its owner tenant was not found',
                  'CustomResourceDefinition widgets.example.com', 'other/new now has its address or node port 30080', '4 applied'):
         assert text in out, out
-    assert rc == 1 and '1 of the objects above' in err, err
+    assert rc == 1 and '3 of the objects above' in err, err
     written = {kv['mod_revision']: base64.b64decode(kv['key']).decode() for kv in s.json('get', '/', '--prefix')['kvs']}
     assert [written[revision] for revision in sorted(written)][1:] == [f'/registry/{path}' for path in order]
 
@@ -142,8 +143,9 @@ def test_encrypted_objects_need_stopped_controllers(t):
     for name in 'ab':
         revision = put(s, f'/registry/pods/prod/{name}', 'k8s:enc:aescbc:v1:key1:xyz')
     wait_for_revision(t, url, s.json('del', '/registry/', '--prefix')['header']['revision'])
-    args = ['backup', 'undelete', '--prefix=/registry/', f'--to={revision}', '--apply']
-    assert 'Stop kube-controller-manager' in s.ctl(*args, ok=False)[1] and not state(s)
+    put(s, '/registry/pods/other/a', 'k8s:enc:aescbc:v1:key1:abc')
+    args = ['undelete', '--prefix=/registry/', f'--to={revision}', '--apply']
+    assert 'Stop kube-controller-manager' in s.ctl(*args, ok=False)[1] and len(state(s)) == 1
     assert '2 applied' in s.ctl(*args, '--controllers-stopped')[0]
 
 
@@ -162,7 +164,7 @@ def test_undelete_a_prefix(t):
     assert run_backup(t, 'log', prefix, url, '--deletions')[0].splitlines()[:-1] == log[1:2]
 
     def undelete(*args, ok=True):
-        return ''.join(s.ctl('backup', 'undelete', url, '--before-delete', *args, ok=ok)[:2])
+        return ''.join(s.ctl('undelete', url, '--before-delete', *args, ok=ok)[:2])
     assert 'pass it to --prefix as well' in undelete(f'{prefix}s', ok=False)
     assert 'was not deleted' in undelete('/other/', ok=False)
     assert summary_counts(undelete(f'{prefix}s', '--prefix', f'{prefix}s')) == [29, 0, 0]
@@ -186,10 +188,10 @@ def test_prefix_deleted_in_several_steps(t):
     put(s, '/pods/b', kube_object('b again'))
     last = s.json('del', '/pods/', '--prefix')['header']['revision']
     wait_for_revision(t, url, last)
-    _, err, rc = s.ctl('backup', 'undelete', url, '--before-delete', '/pods/', '--apply', ok=False)
+    _, err, rc = s.ctl('undelete', url, '--before-delete', '/pods/', '--apply', ok=False)
     assert rc != 0 and not state(s), err
     assert re.findall(r'--to (\d+) .*\((\d+) deleted', err) == [(str(good), '4'), (str(last - 1), '3')], err
-    undelete = ['backup', 'undelete', url, '--prefix', '/pods/', '--to']
+    undelete = ['undelete', url, '--prefix', '/pods/', '--to']
     assert '1 of these keys will have a deletionTimestamp' in s.ctl(*undelete, str(last - 1))[0]
     assert 'deletionTimestamp' not in s.ctl(*undelete, str(good), '--apply')[0] and state(s) == before
     put(s, '/pods/c', kube_object('c', True))  # it is skipped, so its deletion continues
@@ -203,12 +205,12 @@ def test_earlier_deletion_under_a_prefix_stays_deleted(t):
     restart_later(t, s, 600)
     before = state(s)
     s.ctl('del', '/p/', '--prefix')
-    s.ctl('backup', 'undelete', '--before-delete', '/p/', '--apply')  # waits for the upload by itself
+    s.ctl('undelete', '--before-delete', '/p/', '--apply')  # waits for the upload by itself
     assert state(s) == before
     s.stop()
     s.args = []
     s.start().ctl('del', '/p/b')
-    _, err, rc = s.ctl('backup', 'undelete', url, '--before-delete', '/p/', '--apply', ok=False)
+    _, err, rc = s.ctl('undelete', url, '--before-delete', '/p/', '--apply', ok=False)
     assert rc == 1 and 'the newest deletion may be missing' in err, err
 
 
@@ -234,7 +236,7 @@ def test_a_deletion_before_the_change_log_names_the_base_backups(t):
         out, err, rc = s.ctl('backup', *args, url, ok=False)
         assert (rc == 0) == (args[0] == 'log') and f'since revision {start} (' in out + err, (out, err)
         assert re.findall(r'--to (\d+)', out + err)[0] == str(held), (out, err)
-    s.ctl('backup', 'undelete', url, '--namespace=prod', '--to', str(held), '--apply')
+    s.ctl('undelete', url, '--namespace=prod', '--to', str(held), '--apply')
     assert state(s, '/') == before
 
 
@@ -250,7 +252,7 @@ def test_overwrite_keeps_new_and_leased_keys(t):
     put(s, 'new', 'now')
     s.ctl('put', 'leased', 'now', f'--lease={lease:x}')
     wait_for_revision(t, url, put(s, 'k0700', 'now'))
-    args = ['backup', 'undelete', url, '--match=*', '--overwrite', '--to', str(rev)]
+    args = ['undelete', url, '--match=*', '--overwrite', '--to', str(rev)]
     out = s.ctl(*args)[0]
     assert summary_counts(out) == [100, 1, 600] and '1 skipped because they have leases' in out, out
     assert '101 applied' in s.ctl(*args, '--apply')[0]
@@ -266,18 +268,19 @@ def test_interrupted_undelete_can_be_repeated(t):
     before = state(s)
     s.ctl('del', 'k', '--prefix')
     wait_for_revision(t, url, put(s, 'end', '2'))
-    args = ['backup', 'undelete', url, '--match=*', '--overwrite', '--to', str(rev), '--apply']
+    args = ['undelete', url, '--match=*', '--overwrite', '--to', str(rev), '--apply']
+    env = {'TMPDIR': str(t.dir)}
     for _ in range(2):
-        p = subprocess.Popen([t.bin('cairnctl'), '--endpoints', s.endpoint, *args], cwd=t.dir, stdout=subprocess.DEVNULL)
+        p = subprocess.Popen([t.bin('cairnctl'), '--endpoints', s.endpoint, *args], env=env, stdout=subprocess.DEVNULL)
         t.processes.append(p)
         count_before = s.json('get', 'k', '--prefix', '--limit', '1').get('count', 0)
         until('some keys are restored', lambda: p.poll() is not None or
               s.json('get', 'k', '--prefix', '--limit', '1').get('count', 0) > count_before)
         p.send_signal(signal.SIGKILL)
         p.wait(HANG_S)
-    s.ctl(*args)
+    s.ctl(*args, env=env)
     assert state(s) == before
-    assert not (t.dir / 'backup-undo.tmp').exists()
+    assert not list(t.dir.glob('cairn-copy-*'))
 
 
 @pytest.mark.nightly
@@ -295,11 +298,11 @@ def test_concurrent_writes_are_preserved(t, overwrites):
     else:
         s.ctl('del', 'k', '--prefix')
     wait_for_revision(t, url, put(s, 'end', '2'))
-    ctl = subprocess.Popen([t.bin('cairnctl'), '--endpoints', s.endpoint, 'backup', 'undelete', url, '--to', str(rev),
+    ctl = subprocess.Popen([t.bin('cairnctl'), '--endpoints', s.endpoint, 'undelete', url, '--to', str(rev),
                             '--prefix', 'k', f'--overwrite={overwrites}', '--apply'],
                            cwd=t.dir, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     t.processes.append(ctl)
-    assert 'comparing revision' in ctl.stdout.readline()
+    assert any('comparing revision' in ctl.stdout.readline() for _ in range(3))
     others = set(keys[::100])
     put_many(s, ((k, 'new') for k in others))
     s.ctl('del', keys[1])
@@ -316,7 +319,7 @@ def test_bad_input(t):
     s, url = start_with_backup(t)
     wait_for_revision(t, url, put(s, 'a', '1'))
     before = state(s)
-    undelete = ['backup', 'undelete']
+    undelete = ['undelete']
     for args, text in ((undelete + [url, '--prefix', 'a'], 'specify either --to'),
                        (undelete + [url, '--to', '2', '--before-delete', 'a', '--prefix', 'a'], 'specify either --to'),
                        (undelete + [url, '--to', '2'], 'specify either --prefix'),
@@ -331,5 +334,5 @@ def test_bad_input(t):
     s.client_port, port = free_port(), s.client_port  # no server listens on this port
     assert s.ctl('--command-timeout=1s', *undelete, '--prefix=a', url, '--to', '2', ok=False)[2] != 0
     s.client_port = port
-    assert state(s) == before and not (t.dir / 'backup-undo.tmp').exists()
+    assert state(s) == before
     assert 'unknown command' in s.ctl(*undelete, ctl='etcdctl', ok=False)[1]

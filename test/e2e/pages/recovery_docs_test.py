@@ -81,7 +81,18 @@ def diagnosis(r):
 
 
 def undelete(r):
-    preview, apply, find, preview_prefix, apply_prefix, changes, sizes, history, preview_key, apply_key = r.blocks(UNDELETE, 10)
+    (preview, apply, versions, cancel, definition, find, preview_prefix, apply_prefix, changes, sizes, history, preview_key,
+     apply_key) = r.blocks(UNDELETE, 13)
+    crd = '/registry/apiextensions.k8s.io/customresourcedefinitions/widgets.example.com'
+    r.admin(f'cairnctl put {crd} v; cairnctl del {crd}')
+    assert '1 applied' in r.run(definition)
+    before, good_revision = contents(r), r.revision()
+    r.admin('''cairnctl put /registry/namespaces/prod '{"metadata":{"deletionTimestamp":"2026-12-19T22:44:03Z"}}'
+               cairnctl del /registry/pods/prod/ --prefix''')
+    assert 'terminating' in r.run(versions)
+    r.run(with_target(cancel, good_revision))
+    assert contents(r) == before
+
     r.admin('for name in a b c; do cairnctl put /registry/secrets/prod/$name old; done')
     r.admin('cairnctl put /registry/secrets/prod/a new')
     before = contents(r)
@@ -130,7 +141,7 @@ def verify_and_inspect(r):
     before, target = contents(r), r.quiet_time()
     r.admin(BAD_WRITES)
     inspect_recovery_point(r, target)
-    r.admin(f'cairnctl backup undelete --match "*" --to {target} --overwrite --apply; cairnctl del /registry/new')
+    r.admin(f'cairnctl undelete --match "*" --to {target} --overwrite --apply; cairnctl del /registry/new')
     assert contents(r) == before
 
 

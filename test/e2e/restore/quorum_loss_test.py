@@ -106,7 +106,7 @@ def test_invalid_input(t):
     assert (t.dir / 'there.db').read_text() == 'dear'
     (t.dir / 'mine.db.part').mkdir()
     (t.dir / 'mine.db.part' / 'letters').write_text('dear')
-    expect_error(t, 1, 'not created by `recover`', s.data_dir, 'mine.db')
+    expect_error(t, 1, 'not created by this command', s.data_dir, 'mine.db')
     assert (t.dir / 'mine.db.part' / 'letters').read_text() == 'dear'
     expect_error(t, 4, 'table not supported', s.data_dir, '-w', 'table')
     assert files_of(s.data_dir) == before
@@ -133,12 +133,12 @@ def test_interrupted_recover(t):
     s.ctl('put', 'a', 'b')
     s.kill()
     left = t.dir / 'x.db.part'
-    shutil.copytree(s.data_dir, left)
-    (left / 'member' / 'snap' / 'db').write_bytes(b'half')
-    with open(left / 'recovering', 'w') as marker:
-        fcntl.lockf(marker, fcntl.LOCK_EX)
-        expect_error(t, 1, 'another `recover` command is writing', s.data_dir, t.dir / 'x.db')
-    assert (left / 'member' / 'snap' / 'db').read_bytes() == b'half'
+    shutil.copytree(s.data_dir, left / 'copy')
+    (left / 'copy/member' / 'snap' / 'db').write_bytes(b'half')
+    with open(left / 'cairn-copy.lock', 'w') as marker:
+        fcntl.flock(marker, fcntl.LOCK_EX)
+        expect_error(t, 1, 'another command is using', s.data_dir, t.dir / 'x.db')
+    assert (left / 'copy/member' / 'snap' / 'db').read_bytes() == b'half'
     _, report = recover(t, s.data_dir, t.dir / 'x.db')
     assert report['revision'] == 2 and not left.exists(), report
 

@@ -213,8 +213,9 @@ static int base_download(struct replay *r)
     struct env_disk *d = r->f->disk;
     struct backup_base_join j;
     struct env_file *file;
+    (void)d->ops->unlink(d, r->path); /* of a rejected base backup */
     int err = d->ops->open(d, r->path,
-                           ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC | ENV_OPEN_BACKGROUND,
+                           ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL | ENV_OPEN_BACKGROUND,
                            FILE_MODE, &file);
     if (err != 0) {
         (void)fail_disk(r, err, "cannot create");

@@ -320,7 +320,7 @@ void backup_cmd_log_end(struct backup_cmd *c, const struct backup_key_query *que
     if (c->log_start.older_count > 0) {
         buf_append_cstr(
             c->out,
-            "base backups hold earlier states; pass one to `backup undelete` or `backup serve`:\n");
+            "base backups hold earlier states; pass one to `undelete` or `backup serve`:\n");
         backup_cmd_describe_older_bases(c, c->out);
         buf_append_byte(c->out, '\n');
     }

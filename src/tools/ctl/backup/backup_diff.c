@@ -74,8 +74,8 @@ static int on_version(void *arg, const struct backup_key_version *v)
 static int old_values_read(struct change_list *l, struct backup_cmd *b)
 {
     struct ctl_recovery_point point;
-    int err = ctl_recovery_point_open_at(&point, b, "backup-log.tmp",
-                                         l->items[l->count - 1].version.rev.main - 1);
+    int err =
+        ctl_recovery_point_open_at(&point, b, "", l->items[l->count - 1].version.rev.main - 1);
     while (err == 0 && l->printed < l->count) {
         struct change *change = &l->items[l->printed];
         struct mvcc_offline_record r;

@@ -15,6 +15,7 @@
 #include "kube/state.h"
 #include "utl/utl.h"
 #include "wire/kv.h"
+#include "utl/tmpdir.h"
 
 const struct cli_flag ctl_backup_get_flags[] = {
     {"to", 0, CLI_STRING, "latest", BACKUP_CMD_TO_HELP},
@@ -37,8 +38,9 @@ const struct cli_flag ctl_backup_log_flags[] = {
 
 const struct cli_flag ctl_backup_check_flags[] = {
     BACKUP_CMD_TIMELINE_FLAG,
-    {"file", 0, CLI_STRING, "backup-check.tmp",
-     "temporary file for the restored database; removed afterward"},
+    {"file", 0, CLI_STRING, NULL,
+     "temporary path for the restored database; removed afterward (default: in TMPDIR or "
+     "/var/tmp)"},
     {.name = NULL},
 };
 
@@ -333,7 +335,7 @@ static int check_choose(struct backup_cmd *c)
     return err;
 }
 
-static int check_run(struct backup_cmd *c)
+static int check_run(struct backup_cmd *c, const char *path)
 {
     struct backup_verify_result v;
     int err = check_choose(c);
@@ -345,7 +347,7 @@ static int check_run(struct backup_cmd *c)
                                  .timeline_count = c->timeline_count,
                                  .number = (uint32_t)cli_number(c->ctx, "timeline"),
                                  .chosen = c->chosen,
-                                 .path = cli_cstr(c->ctx, cli_text(c->ctx, "file")),
+                                 .path = path,
                                  .report = c->out};
     err = backup_restored_start_read(&c->fetch, c->timelines, c->timeline_count,
                                      &run.start_revision, c->error);
@@ -373,8 +375,16 @@ int ctl_run_backup_check(struct cli_ctx *ctx)
         return rc;
     }
     int err = cmd_open(&c, ctx, 0);
-    if (err == 0) {
-        err = check_run(&c);
+    if (err != 0) {
+        return backup_cmd_close(&c, err);
     }
+    struct tmpdir dir;
+    err = tmpdir_open(&dir, c.env, cli_cstr(ctx, cli_text(ctx, "file")), c.error);
+    if (err == 0) {
+        char *path = tmpdir_path(&dir, "point.db");
+        err = check_run(&c, path);
+        mem_free(path);
+    }
+    tmpdir_close(&dir);
     return backup_cmd_close(&c, err);
 }

@@ -12,7 +12,7 @@
  * The copy is decrypted, so it is served on a Unix socket in a private directory. With --listen,
  * every local user can connect, but web pages of other origins cannot read it.
  *
- * The copy is in a temporary directory (ctl/backup/tmpdir.h). SIGINT or SIGTERM stops the member. Before
+ * The copy is in a temporary directory (utl/tmpdir.h). SIGINT or SIGTERM stops the member. Before
  * the member starts, they remove the copy and end the program.
  *
  * See test/e2e/backup/backup_serve_test.py.
@@ -28,7 +28,7 @@
 #include "base/url.h"
 #include "ctl/backup/backup_cmd.h"
 #include "ctl/backup/backup.h"
-#include "ctl/backup/tmpdir.h"
+#include "utl/tmpdir.h"
 #include "os/os.h"
 #include "backup/datadir/restore.h"
 
@@ -196,7 +196,7 @@ static int directory_create(struct backup_server *m)
  * that it works from any directory. */
 static int socket_choose(struct backup_server *m)
 {
-    char *path = tmpdir_path(&m->copy, "socket");
+    char *path = env_path_join(m->copy.dir, "copy/socket"); /* other processes must find it */
     char *cwd = path[0] == '/' ? NULL : os_getcwd();
     char *absolute = cwd == NULL ? mem_strdup(path) : env_path_join(cwd, path);
     const char *const candidates[] = {absolute, path};

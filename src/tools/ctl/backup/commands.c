@@ -4,16 +4,15 @@
 #include "ctl/backup/backup.h"
 #include "ctl/backup/backup_cmd.h"
 
-/* Split so that tools that scan the source do not see a comment start in the string. */
 #define UNDELETE_EXAMPLE                                                                           \
     "# Show what would be restored after the Kubernetes namespace prod was deleted\n"              \
-    "@ backup undelete --namespace prod\n"                                                         \
+    "@ undelete --namespace prod\n"                                                                \
     "# Restore it\n"                                                                               \
-    "@ backup undelete --namespace prod --apply\n"                                                 \
+    "@ undelete --namespace prod --apply\n"                                                        \
     "# Undo `del /registry/secrets/ --prefix`\n"                                                   \
-    "@ backup undelete --before-delete /registry/secrets/ --apply\n"                               \
+    "@ undelete --before-delete /registry/secrets/ --apply\n"                                      \
     "# Restore the missing and changed keys of a prefix to their state of 10 minutes ago\n"        \
-    "@ backup undelete --prefix /config/ --to -10m --overwrite --apply"
+    "@ undelete --prefix /config/ --to -10m --overwrite --apply"
 
 static const struct cli_flag backup_flags[] = {
     BACKUP_CMD_FLAGS,
@@ -36,23 +35,11 @@ static const struct cli_cmd backup_cmds[] = {
                "If the repository is unavailable, it waits for up to one hour.",
      .example = "@ backup wait",
      .run = ctl_run_backup_wait},
-    {.use = "undelete [URL] {--namespace name | --before-delete key | --to target}",
-     .brief = "Restore a deleted Kubernetes namespace or other keys from the backup",
-     .detail =
-         "Compares the selected keys with a recovery point and lists those that are missing\n"
-         "or different. With --apply, restores the missing keys with ordinary transactions.\n"
-         "It changes an existing key only with --overwrite, and never deletes one. It skips\n"
-         "keys with leases and keys that another client writes concurrently.\n\n"
-         "--namespace restores a Kubernetes namespace and its objects with their UIDs, as they\n"
-         "were before the deletion began. Controllers may keep running, unless the dry run\n"
-         "says otherwise.\n\n"
-         "--before-delete selects the last recovery point before the deletion of a key\n"
-         "began. For a Kubernetes namespace, that is before its objects were deleted. For a\n"
-         "prefix, it is the revision before the newest deletion of any of its keys. If that\n"
-         "followed another within 60 s, the command fails and suggests values for --to.",
-     .example = UNDELETE_EXAMPLE,
+    {.use = "undelete [URL]",
+     .brief = "Older name of `@ undelete`",
      .flags = ctl_undelete_flags,
-     .run = ctl_run_backup_undelete},
+     .run = ctl_run_undelete,
+     .is_hidden = true},
     {.use = "ls [URL]",
      .brief = "List timelines, base backups and the newest recovery point",
      .detail = "Lists each timeline with its base backups and its newest recovery point. You can\n"
@@ -63,7 +50,7 @@ static const struct cli_cmd backup_cmds[] = {
      .brief = "Show when keys were written and deleted, newest first",
      .detail = "Lists the changes to a key or a prefix, newest first. Keys that were deleted in\n"
                "the same revision share one line. `cairnctl backup log --diff` also shows the\n"
-               "changed lines. To restore a value, use `cairnctl backup undelete`.",
+               "changed lines. To restore a value, use `cairnctl undelete`.",
      .example = "@ backup log /registry/namespaces/prod file:///srv/backups/prod\n"
                 "# Find the deletions under a prefix\n"
                 "@ backup log /registry/secrets/ file:///srv/backups/prod --prefix --deletions",
@@ -82,7 +69,8 @@ static const struct cli_cmd backup_cmds[] = {
      .detail = "Restores the backup to a temporary file and compares it with the hash that the\n"
                "members recorded. Then restores `latest` and a recent time, as a dry run of\n"
                "`cairnctl restore`. Needs as much free disk space as the database. Exits with\n"
-               "status 0 if the hashes match and the repository allows the restore.\n\n"
+               "status 0 if the hashes match and the test restores succeed. A restore also needs\n"
+               "write access to the repository; without it, the check only warns.\n\n"
                "For an encrypted backup without --backup-key, checks only that all objects are\n"
                "present and unchanged.",
      .example = "@ backup check file:///srv/backups/prod\n"
@@ -119,6 +107,27 @@ const struct cli_cmd ctl_backup_commands[] = {
      .persistent = backup_flags,
      .group = "cluster",
      .subs = backup_cmds,
+     .is_cairn_only = true},
+    {.use = "undelete [URL] {--namespace name | --before-delete key | --to target}",
+     .brief = "Restore a deleted Kubernetes namespace or other keys from the backup",
+     .detail =
+         "Compares the selected keys with a recovery point and lists those that are missing\n"
+         "or different. With --apply, restores the missing keys with ordinary transactions.\n"
+         "It changes an existing key only with --overwrite, and never deletes one. It skips\n"
+         "keys with leases, keys that another client writes concurrently, and Kubernetes\n"
+         "objects that could harm the cluster.\n\n"
+         "--namespace restores a Kubernetes namespace and its objects with their UIDs, as they\n"
+         "were before the deletion began. Controllers may keep running, unless the dry run\n"
+         "says otherwise.\n\n"
+         "--before-delete selects the last recovery point before the deletion of a key\n"
+         "began. For a Kubernetes namespace, that is before its objects were deleted. For a\n"
+         "prefix, it is the revision before the newest deletion of any of its keys. If that\n"
+         "followed another within 60 s, the command fails and suggests values for --to.",
+     .example = UNDELETE_EXAMPLE,
+     .flags = ctl_undelete_flags,
+     .run = ctl_run_undelete,
+     .persistent = backup_flags,
+     .group = "cluster",
      .is_cairn_only = true},
     {.use = NULL},
 };

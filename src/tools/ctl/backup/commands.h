@@ -18,7 +18,7 @@ extern const struct cli_flag ctl_undelete_flags[];
 int ctl_run_backup_status(struct cli_ctx *ctx);
 /* Runs `backup wait`. */
 int ctl_run_backup_wait(struct cli_ctx *ctx);
-/* Runs `backup undelete`. */
-int ctl_run_backup_undelete(struct cli_ctx *ctx);
+/* Runs `undelete`. */
+int ctl_run_undelete(struct cli_ctx *ctx);
 
 #endif

@@ -3,7 +3,7 @@
  * Opens a recovery point of a backup for reading: the one that --to selects, or the last one before
  * the deletion of a key or a prefix began.
  *
- * The point is restored to a file in a temporary directory (ctl/tmpdir) and read from there,
+ * The point is restored to a file in a temporary directory (utl/tmpdir) and read from there,
  * without a server. The point before a deletion is found in three steps:
  *
  * 1. Search the change log backward for the key's newest deletion, at revision D.
@@ -20,7 +20,7 @@
 #define CTL_BACKUP_RECOVERY_POINT_H
 
 #include "ctl/backup/backup_cmd.h"
-#include "ctl/backup/tmpdir.h"
+#include "utl/tmpdir.h"
 #include "mvcc/offline_reader.h"
 
 struct ctl_recovery_point {

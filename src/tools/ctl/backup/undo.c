@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Plans and encodes the transactions of `backup undelete`.
+ * Plans and encodes the transactions of `undelete`.
  */
 #include "ctl/backup/undo.h"
 
@@ -127,10 +127,10 @@ void undo_step_format(const struct undo_step *s, struct buf *out)
     bool is_plain = quoted.len == s->key.len + 2 && memchr(s->key.data, ' ', s->key.len) == NULL;
     buf_printf(out, "%c ", signs[s->kind]);
     buf_append_slice(out, is_plain ? s->key : buf_slice(&quoted));
-    if (s->kind == UNDO_KEEP) {
+    if (s->hazard != NULL) {
+        buf_printf(out, "  skipped: %s", s->hazard);
+    } else if (s->kind == UNDO_KEEP) {
         buf_append_cstr(out, "  skipped: it exists with a different value");
-    } else if (s->kind == UNDO_BLOCKED) {
-        buf_append_cstr(out, "  skipped: another object has its address");
     } else {
         buf_printf(out, "  %zu bytes", s->bytes - s->key.len);
     }

@@ -46,7 +46,7 @@ enum undo_scope {
 };
 
 /* The last two are never executed. UNDO_KEEP reports a changed key that is out of scope, and
- * UNDO_BLOCKED one that would conflict with another object. */
+ * UNDO_BLOCKED one that could harm the cluster (undo_hazard.c). */
 enum undo_kind { UNDO_ADD, UNDO_CHANGE, UNDO_KEEP, UNDO_BLOCKED, UNDO_KINDS };
 
 struct undo_step {
@@ -56,6 +56,7 @@ struct undo_step {
     int64_t expected_mod_rev;   /* in the cluster; 0 if the key does not exist */
     size_t bytes;               /* key plus value */
     struct undo_object *object; /* NULL unless it is a Kubernetes object */
+    const char *hazard;         /* why it must not be written, even with --overwrite; or NULL */
     unsigned stage;
     int64_t written_rev; /* set by the caller; 0 until the step is executed */
 };

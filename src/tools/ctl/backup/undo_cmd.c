@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `backup undelete`: reverts keys of a running cluster to a recovery point.
+ * `undelete`: reverts keys of a running cluster to a recovery point.
  *
  * After a mistaken `kubectl delete namespace`, the cluster is healthy, and a full restore would
  * discard everything written since. This command uses ordinary transactions instead, so there is
@@ -21,8 +21,13 @@
 #include "kube/state.h"
 #include "wire/response.h"
 #include "ctl/backup/commands.h"
+#include "cli/print_text.h"
+#include "kube/object.h"
 
 enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10, UPLOAD_WAIT_MS = 10000, PROGRESS_MS = 5000 };
+
+/* A standby cannot be asked to upload from here, so the command waits for a few of its intervals. */
+enum { REPOSITORY_WAIT_MS = 20000, REPOSITORY_POLL_MS = 1000 };
 
 /* Controllers learn of each kind through its own watch, so they need time to see one stage before
  * the next begins. Their progress is not visible in the store; restored_check finds what they undid. */
@@ -45,13 +50,17 @@ const struct cli_flag ctl_undelete_flags[] = {
     {"match", 0, CLI_STRING, NULL,
      "select keys that match this pattern: * matches any text, including /, and ? matches one "
      "byte"},
-    {"overwrite", 0, CLI_BOOL, NULL, "also revert keys that exist with a different value"},
+    {"overwrite", 0, CLI_BOOL, NULL,
+     "also revert keys that exist with a different value; never replaces an object that has "
+     "another UID"},
     BACKUP_CMD_TIMELINE_FLAG,
     {"kube-prefix", 0, CLI_STRING, KUBE_KEY_ROOT, "the --etcd-prefix of kube-apiserver"},
     {"controllers-stopped", 0, CLI_BOOL, NULL,
      "confirm that every kube-controller-manager is stopped"},
-    {"dir", 0, CLI_STRING, "backup-undo.tmp",
-     "temporary directory for a copy of the database; removed afterward"},
+    {"dir", 0, CLI_STRING, NULL,
+     "new directory for a temporary copy of the database (default: in TMPDIR or /var/tmp)"},
+    {"allow-other-cluster", 0, CLI_BOOL, NULL,
+     "accept a source that is from another cluster, or cannot be identified"},
     {"apply", 0, CLI_BOOL, NULL, "apply the changes; without this flag, the command is a dry run"},
     {.name = NULL},
 };
@@ -70,7 +79,9 @@ struct undo {
     struct slice ns;                 /* --namespace; `key` is then its key */
     struct undo_plan plan;
     struct undo_kube kube;
-    size_t terminating; /* differing keys that will have a deletionTimestamp afterward */
+    uint64_t cluster_timeline_id; /* that the cluster writes; 0: unknown */
+    uint64_t source_timeline_id;  /* 0: unknown */
+    bool is_own_timeline;         /* the cluster's timeline is the source's, or descends from it */
     size_t done;
     size_t conflicts; /* steps skipped because of a concurrent write */
 };
@@ -91,11 +102,10 @@ static void key_compare(struct undo *u, const struct wire_kv *old, const struct 
     struct undo_plan *p = &u->plan;
     size_t at = p->count;
     undo_compare(p, old, current);
-    struct undo_step *step = p->count > at && p->steps[at].kind != UNDO_KEEP ? &p->steps[at] : NULL;
-    const struct wire_kv *result = step != NULL ? old : current;
-    if (result != NULL) {
-        undo_kube_add(&u->kube, p, result, step);
-        u->terminating += p->count > at && kube_state_of(result->value) == KUBE_TERMINATING;
+    const struct undo_object *live =
+        current != NULL ? undo_kube_add_live(&u->kube, p, current) : NULL;
+    if (p->count > at) {
+        undo_kube_add(&u->kube, p, old, live, &p->steps[at]);
     }
 }
 
@@ -105,7 +115,7 @@ static int compare_new_keys(struct undo *u, struct slice key, bool is_end)
 {
     int rc = 0;
     while (rc == 0 && u->next != NULL && (is_end || slice_compare(u->next->key, key) < 0)) {
-        undo_kube_add(&u->kube, &u->plan, u->next, NULL);
+        (void)undo_kube_add_live(&u->kube, &u->plan, u->next);
         rc = ctl_range_pager_next(&u->current, &u->next);
     }
     return rc;
@@ -133,22 +143,42 @@ static int on_old_key(void *arg, struct slice key)
     return exists ? ctl_range_pager_next(&u->current, &u->next) : 0;
 }
 
+/* Adds the objects outside the compared range. Any of them can be an owner, or show a hazard. */
+static int other_objects_add(struct undo *u)
+{
+    struct ctl_range_pager pager;
+    const struct wire_kv *kv;
+    int rc;
+    ctl_range_pager_init(&pager, &u->run, u->kube.root, PAGE_KEYS);
+    while ((rc = ctl_range_pager_next(&pager, &kv)) == 0 && kv != NULL) {
+        if (!slice_has_prefix(kv->key, u->range)) {
+            (void)undo_kube_add_live(&u->kube, &u->plan, kv);
+        }
+    }
+    ctl_range_pager_deinit(&pager);
+    return rc;
+}
+
 static int compare(struct undo *u)
 {
-    ctl_range_pager_init(&u->current, &u->run, u->range, PAGE_KEYS);
     int rc = ctl_range_pager_next(&u->current, &u->next);
     if (rc != 0) {
-        goto out;
+        return rc;
     }
     rc = mvcc_offline_scan(u->old.reader, u->range, u->old.revision, on_old_key, u);
     if (rc != 0) {
-        goto out;
+        return rc;
     }
     rc = compare_new_keys(u, SLICE_NULL, true);
-out:
-    undo_kube_finish(&u->kube, &u->plan, slice_has_prefix(u->kube.root, u->range));
+    if (rc == 0 && u->kube.needs_all_objects && !slice_has_prefix(u->kube.root, u->range)) {
+        rc = other_objects_add(u);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    undo_kube_finish(&u->kube, &u->plan);
     undo_plan_sort(&u->plan);
-    return rc;
+    return 0;
 }
 
 static void show(struct undo *u)
@@ -177,17 +207,25 @@ static void show(struct undo *u)
     if (p->leased > 0) {
         buf_printf(&c->out, "%zu skipped because they have leases\n", p->leased);
     }
-    if (p->kind_counts[UNDO_KEEP] > 0) {
+    if (u->kube.hazards > 0) {
+        buf_printf(&c->out,
+                   "%zu skipped because writing them could harm the cluster. For the old contents "
+                   "as YAML, run `cairnctl backup serve --to %" PRId64
+                   "`, and `cairnctl get KEY --decode` with its endpoint\n",
+                   u->kube.hazards, u->old.revision);
+    }
+    size_t revertible = p->count - undo_plan_writes(p) - u->kube.hazards;
+    if (revertible > 0) {
         buf_printf(&c->out,
                    "%zu skipped because they exist with a different value. Add --overwrite to "
                    "revert them\n",
-                   p->kind_counts[UNDO_KEEP]);
+                   revertible);
     }
-    if (u->terminating > 0) {
+    if (u->kube.terminating > 0) {
         buf_printf(&c->out,
                    "warning: %zu of these keys will have a deletionTimestamp, so Kubernetes will "
                    "delete them again. See docs/how-to/undelete.md#what-can-go-wrong\n",
-                   u->terminating);
+                   u->kube.terminating);
     }
 }
 
@@ -208,7 +246,22 @@ static struct slice kube_key_of(struct ctl *c, const char *path, struct slice na
 struct key_state {
     int64_t cluster_rev, create_rev, mod_rev; /* the last two are 0 if the key does not exist */
     bool is_terminating;
+    const char *uid; /* see uid_of */
 };
+
+/* Returns an object's escaped UID in the CLI's arena, or NULL if it cannot be read. */
+static const char *uid_of(struct ctl *c, struct slice value)
+{
+    const char *problem;
+    struct arena arena;
+    struct buf text = BUF_INIT;
+    arena_init(&arena, 0);
+    text_escape(&text, kube_text(kube_decode(&arena, value, 0, &problem), "metadata.uid"));
+    const char *uid = text.len > 0 ? ctl_cstr(c, buf_slice(&text)) : NULL;
+    buf_deinit(&text);
+    arena_deinit(&arena);
+    return uid;
+}
 
 static int key_read(struct undo *u, struct slice key, struct key_state *out)
 {
@@ -223,7 +276,7 @@ static int key_read(struct undo *u, struct slice key, struct key_state *out)
     }
     const struct wire_kv kv = err == 0 && r.kv_count > 0 ? r.kvs[0] : (struct wire_kv){0};
     *out = (struct key_state){r.header.revision, kv.create_revision, kv.mod_revision,
-                              kube_state_of(kv.value) == KUBE_TERMINATING};
+                              kube_state_of(kv.value) == KUBE_TERMINATING, uid_of(u->c, kv.value)};
     buf_deinit(&body);
     buf_deinit(&reply);
     return err != 0 ? ctl_bad_reply(u->c, err) : rc;
@@ -390,8 +443,6 @@ static int apply(struct undo *u)
     if (rc != 0) {
         buf_append_cstr(&u->c->advice,
                         "  Run the same command again to write the remaining keys.\n");
-    }
-    if (rc != 0) {
         return rc;
     }
     rc = restored_check(u, &missing);
@@ -430,36 +481,114 @@ static int cluster_check(struct undo *u, int64_t *out_revision)
         rc = cli_fail(&u->c->fail, CLI_RC_ERROR,
                       "the namespace %s is still terminating, so Kubernetes would delete its "
                       "objects again. Repeat this command when it is gone. `kubectl describe "
-                      "namespace %s` shows what it waits for",
+                      "namespace %s` shows what it waits for. To keep it, see "
+                      "docs/how-to/undelete.md#cancel-the-deletion-of-a-namespace",
                       ns, ns);
     }
     return rc;
 }
 
-/* A failure does not matter here, because backup_end_check checks the result. */
-static void upload_await(struct undo *u, int64_t revision)
+/* Learns the cluster's timeline, and requests an upload of `revision` unless that is 0. A failure
+ * does not matter here, because backup_end_check and identity_check judge the result. */
+static void cluster_backup_ask(struct undo *u, int64_t revision)
 {
     struct ctl_backup *b = ctl_backup_create(u->c, u->run.client, true);
-    if (ctl_backup_poll(b, false, 0) == 0 && (!b->status.observer->observed.is_confirmed ||
-                                              b->status.observer->observed.revision < revision)) {
-        (void)!ctl_backup_await(b, revision, UPLOAD_WAIT_MS);
+    if (ctl_backup_poll(b, false, 0) == 0) {
+        const struct backup_report *r = b->status.observer;
+        u->cluster_timeline_id =
+            (b->status.uploader != NULL ? b->status.uploader : r)->state.timeline_id;
+        if (revision != 0 && (!r->observed.is_confirmed || r->observed.revision < revision)) {
+            (void)!ctl_backup_await(b, revision, UPLOAD_WAIT_MS);
+        }
     }
     ctl_backup_destroy(b);
     ctl_clear_failure(u->c);
 }
 
+/* Cluster IDs prove nothing: clusters with equal flags have equal ones. A parent precedes its child. */
+static void timelines_compare(struct undo *u, const struct backup_cmd *b)
+{
+    uint64_t id = u->cluster_timeline_id;
+    u->source_timeline_id = b->timelines[b->chosen].id;
+    for (size_t i = b->timeline_count - 1; i > b->chosen; i--) {
+        if (b->timelines[i].id == id) {
+            id = b->timelines[i].origin.parent_id;
+        }
+    }
+    u->is_own_timeline = id != 0 && id == u->source_timeline_id;
+}
+
+static void identity_print(struct ctl *c, const char *side, const char *uid, uint64_t timeline_id)
+{
+    buf_printf(&c->out, "%-8s UID of kube-system %s", side, uid != NULL ? uid : "unknown");
+    if (timeline_id != 0) {
+        buf_printf(&c->out, ", timeline ID %016" PRIx64, timeline_id);
+    }
+    buf_append_byte(&c->out, '\n');
+}
+
+static int identity_check(struct undo *u)
+{
+    struct ctl *c = u->c;
+    struct slice key = kube_key_of(c, "namespaces/", SLICE_LIT("kube-system"));
+    struct mvcc_offline_record r;
+    struct key_state live;
+    const char *uid = NULL;
+    if (mvcc_offline_get(u->old.reader, key, u->old.revision, &r) == 0) {
+        uid = uid_of(c, r.kv.value);
+        mvcc_offline_release(&r);
+    }
+    if (key_read(u, key, &live) != 0) { /* the user may have access only to other keys */
+        ctl_clear_failure(c);
+    }
+    identity_print(c, "source:", uid, u->source_timeline_id);
+    identity_print(c, "cluster:", live.uid, u->cluster_timeline_id);
+    bool has_uids = uid != NULL && live.uid != NULL;
+    u->kube.is_other_cluster = has_uids ? strcmp(uid, live.uid) != 0 : !u->is_own_timeline;
+    if (!u->kube.is_other_cluster || cli_bool(c->cli, "allow-other-cluster")) {
+        return 0;
+    }
+    return cli_fail(&c->fail, CLI_RC_ERROR,
+                    "%s. Nothing was changed. Check the source and --endpoints. If both are right, "
+                    "add --allow-other-cluster",
+                    has_uids ? "the source is from another Kubernetes cluster"
+                             : "nothing shows that the source is from this cluster");
+}
+
+static int timelines_reload(struct backup_cmd *b)
+{
+    mem_free(b->timelines);
+    b->timelines = NULL;
+    int err = backup_fetch_timelines(&b->fetch, &b->timelines, &b->timeline_count, b->error);
+    if (err != 0) {
+        return err;
+    }
+    return backup_cmd_choose_timeline(b);
+}
+
 /* A backup that lacks the newest deletion would select an older one, which may have been intended. */
-static int backup_end_check(struct backup_cmd *b, int64_t revision)
+static int backup_end_check(struct ctl *c, struct backup_cmd *b, int64_t revision)
 {
     int err = backup_cmd_choose_timeline(b);
+    for (unsigned ms = 0;
+         err == 0 && b->timelines[b->chosen].revision < revision && ms < REPOSITORY_WAIT_MS;
+         ms += REPOSITORY_POLL_MS) {
+        if (ms == 0) {
+            buf_printf(&c->err, "waiting until the backup has revision %" PRId64 "\n", revision);
+            ctl_flush(c);
+        }
+        ctl_sleep(c, REPOSITORY_POLL_MS);
+        err = timelines_reload(b);
+    }
     if (err != 0 || b->timelines[b->chosen].revision >= revision) {
         return err;
     }
-    buf_printf(b->error,
-               "the backup ends at revision %" PRId64 " and the cluster is at %" PRId64
-               ", so the newest deletion may be missing. Run `cairnctl backup wait`. If the backup "
-               "is failing, choose a revision with `cairnctl backup log` and pass it to --to",
-               b->timelines[b->chosen].revision, revision);
+    buf_printf(
+        b->error,
+        "the backup ends at revision %" PRId64 " and the cluster is at %" PRId64
+        ", so the newest deletion may be missing. Check that it is this cluster's backup. If it is "
+        "failing or slow, choose a revision with `cairnctl backup log` and pass it to --to",
+        b->timelines[b->chosen].revision, revision);
     return ERR_NOT_FOUND;
 }
 
@@ -467,7 +596,11 @@ static int compare_and_apply(struct undo *u)
 {
     struct ctl *c = u->c;
     undo_kube_init(&u->kube, kube_key_of(c, "", SLICE_LIT("")));
-    int rc = compare(u);
+    ctl_range_pager_init(&u->current, &u->run, u->range, PAGE_KEYS);
+    int rc = identity_check(u);
+    if (rc == 0) {
+        rc = compare(u);
+    }
     if (rc == 0 && u->ns.len > 0 && u->plan.count + u->plan.unchanged == 0) {
         rc = cli_fail(&c->fail, CLI_RC_ERROR,
                       "%s does not exist at revision %" PRId64
@@ -500,6 +633,26 @@ static int compare_and_apply(struct undo *u)
     return rc;
 }
 
+/* Opens u->old from the backup. `revision` is the cluster's. Returns ERR_*. */
+static int backup_open(struct undo *u, struct backup_cmd *b, int64_t revision)
+{
+    struct ctl *c = u->c;
+    bool needs_newest = u->deleted.key.len > 0 && cli_number(c->cli, "timeline") == 0;
+    cluster_backup_ask(u, needs_newest ? revision : 0);
+    int err = backup_cmd_open(b, 0);
+    if (err == 0 && needs_newest) {
+        err = backup_end_check(c, b, revision);
+    }
+    if (err != 0) {
+        return err;
+    }
+    err = ctl_recovery_point_open(&u->old, b, ctl_cstr(c, cli_text(c->cli, "dir")), u->deleted);
+    if (err == 0) {
+        timelines_compare(u, b);
+    }
+    return err;
+}
+
 static int undo_run(struct undo *u)
 {
     struct ctl *c = u->c;
@@ -519,26 +672,14 @@ static int undo_run(struct undo *u)
     }
     ctl_runtime_init(&u->run, c, client);
     int64_t revision = 0;
-    bool needs_newest = u->deleted.key.len > 0 && cli_number(c->cli, "timeline") == 0;
     rc = cluster_check(u, &revision);
-    if (rc == 0 && needs_newest) {
-        upload_await(u, revision);
+    if (rc == 0) {
+        rc = backup_cmd_close(&b, backup_open(u, &b, revision));
     }
     if (rc == 0) {
-        int err = backup_cmd_open(&b, 0);
-        if (err == 0 && needs_newest) {
-            err = backup_end_check(&b, revision);
-        }
-        const char *dir = cli_cstr(c->cli, cli_text(c->cli, "dir"));
-        if (err == 0) {
-            err = ctl_recovery_point_open(&u->old, &b, dir, u->deleted);
-        }
-        rc = backup_cmd_close(&b, err);
-        if (rc == 0) {
-            rc = compare_and_apply(u);
-        }
-        ctl_recovery_point_deinit(&u->old);
+        rc = compare_and_apply(u);
     }
+    ctl_recovery_point_deinit(&u->old);
     ctl_runtime_deinit(&u->run);
     client_destroy(client);
     undo_plan_deinit(&u->plan);
@@ -566,7 +707,7 @@ static int namespace_undelete(struct undo *u)
     return undo_run(u);
 }
 
-int ctl_run_backup_undelete(struct cli_ctx *ctx)
+int ctl_run_undelete(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
     struct undo u = {.c = c,

@@ -22,14 +22,19 @@
 #include "ctl/backup/undo.h"
 
 struct undo_kube {
-    struct slice root; /* see kube_key_parse */
+    struct slice root;     /* see kube_key_parse */
+    bool is_other_cluster; /* set by the caller: the revisions of both states are unrelated */
+    /* Set by undo_kube_add. */
+    bool needs_all_objects; /* a step is below `root` */
     /* Set by undo_kube_finish. */
+    size_t terminating; /* differing keys that will have a deletionTimestamp afterward */
+    size_t hazards;     /* steps that have one */
     size_t unreadable;  /* objects to write whose owners are unknown */
     size_t replaceable; /* dependents that a running controller could create first */
     size_t new_owners;  /* owners that are added */
     struct buf summary; /* lines: the counts by kind, and what cannot come back */
     /* Private. */
-    struct map by_uid, by_address, by_key;
+    struct map by_uid, by_key, evidence;
     struct arena scratch;
 };
 
@@ -37,12 +42,15 @@ struct undo_kube {
 void undo_kube_init(struct undo_kube *k, struct slice root);
 /* Frees the state. */
 void undo_kube_deinit(struct undo_kube *k);
-/* Records an object: the one that `step` writes, or with NULL, one that stays as it is. */
-void undo_kube_add(struct undo_kube *k, struct undo_plan *p, const struct wire_kv *kv,
-                   struct undo_step *step);
-/* Sets the stage of every step, and turns a step that would duplicate the address of a Service into
- * UNDO_BLOCKED. `is_complete` says that all objects of the cluster were added; otherwise it cannot
- * report a missing owner, volume or definition. Call it once, before undo_plan_sort. */
-void undo_kube_finish(struct undo_kube *k, struct undo_plan *p, bool is_complete);
+/* Records an object of the running cluster, and returns it. Returns NULL for any other value. */
+struct undo_object *undo_kube_add_live(struct undo_kube *k, struct undo_plan *p,
+                                       const struct wire_kv *kv);
+/* Records the old value of `step`. `live` is the cluster's object with that key, or NULL. */
+void undo_kube_add(struct undo_kube *k, struct undo_plan *p, const struct wire_kv *old,
+                   const struct undo_object *live, struct undo_step *step);
+/* Sets the stage and the hazard of every step, and turns a write with a hazard into UNDO_BLOCKED.
+ * With k->needs_all_objects, all live objects must have been added. Call it once, before
+ * undo_plan_sort. */
+void undo_kube_finish(struct undo_kube *k, struct undo_plan *p);
 
 #endif

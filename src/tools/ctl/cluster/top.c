@@ -34,25 +34,16 @@ void top_deinit(struct top *t)
     mem_free(t->slow);
 }
 
-/* Escapes the text, so that a key cannot send control sequences to the terminal. */
-static void put_escaped(struct buf *out, struct slice text)
-{
-    struct buf quoted = BUF_INIT;
-    gocompat_quote(&quoted, text);
-    buf_append(out, quoted.data + 1, quoted.len - 2);
-    buf_deinit(&quoted);
-}
-
 static void put_client(struct buf *out, const Cairnpb__TopClient *c)
 {
-    put_escaped(out, slice_cstr(c->address));
+    text_escape(out, slice_cstr(c->address));
     if (c->user[0] != '\0') {
         buf_append_byte(out, ' ');
-        put_escaped(out, slice_cstr(c->user));
+        text_escape(out, slice_cstr(c->user));
     }
     if (c->certificate[0] != '\0' && strcmp(c->certificate, c->user) != 0) {
         buf_append_cstr(out, " (");
-        put_escaped(out, slice_cstr(c->certificate));
+        text_escape(out, slice_cstr(c->certificate));
         buf_append_byte(out, ')');
     }
 }
@@ -62,9 +53,9 @@ static void put_name(struct buf *out, const Cairnpb__TopRow *r)
     if (r->client != NULL) {
         put_client(out, r->client);
     } else if (r->method[0] != '\0') {
-        put_escaped(out, slice_cstr(r->method));
+        text_escape(out, slice_cstr(r->method));
     } else if (r->prefix.len > 0) {
-        put_escaped(out, slice_make(r->prefix.data, r->prefix.len));
+        text_escape(out, slice_make(r->prefix.data, r->prefix.len));
     } else {
         buf_append_cstr(out, "(digits)"); /* keys that begin with a digit */
     }
@@ -292,7 +283,7 @@ static void print_sizes(Cairnpb__TopSize *const *rows, size_t count, const char 
     }
     for (size_t i = 0; i < count && i < max; i++) {
         struct buf name = BUF_INIT;
-        put_escaped(&name, slice_make(rows[i]->prefix.data, rows[i]->prefix.len));
+        text_escape(&name, slice_make(rows[i]->prefix.data, rows[i]->prefix.len));
         buf_printf(out, "%*" PRIu64, NUMBER_WIDTH, rows[i]->keys);
         put_size(out, (double)rows[i]->bytes);
         put_size(out, (double)rows[i]->stored_bytes);
@@ -323,7 +314,7 @@ static void print_slow(const struct top *t, unsigned columns, size_t max, struct
             put_time(out, stages[k]);
         }
         buf_printf(&name, "%s ", s->method);
-        put_escaped(&name, slice_make(s->key.data, s->key.len));
+        text_escape(&name, slice_make(s->key.data, s->key.len));
         put_last_column(out, buf_slice(&name), columns, ARRAY_LEN(names) * NUMBER_WIDTH);
         buf_deinit(&name);
     }
@@ -393,7 +384,7 @@ static void json_slow(struct buf *out, const struct top_slow *slow)
     uint64_t stages[TOP_STAGES];
     struct buf key = BUF_INIT;
     stages_of(s, stages);
-    put_escaped(&key, slice_make(s->key.data, s->key.len));
+    text_escape(&key, slice_make(s->key.data, s->key.len));
     buf_append_byte(out, '{');
     json_field(out, "endpoint", slice_cstr(slow->endpoint));
     json_field(out, "method", slice_cstr(s->method));
@@ -417,7 +408,7 @@ static void json_sizes(struct buf *out, const char *table, const char *field,
     buf_printf(out, ",\"%s\":[", table);
     for (size_t i = 0; i < count; i++) {
         buf_clear(&name);
-        put_escaped(&name, slice_make(rows[i]->prefix.data, rows[i]->prefix.len));
+        text_escape(&name, slice_make(rows[i]->prefix.data, rows[i]->prefix.len));
         buf_append_cstr(out, i > 0 ? ",{" : "{");
         json_field(out, field, buf_slice(&name));
         buf_printf(out, "\"keys\":%" PRIu64 ",\"bytes\":%" PRIu64 ",\"stored_bytes\":%" PRIu64 "}",

@@ -241,9 +241,10 @@ static int save_to(struct save *s, struct client *client)
 {
     struct ctl *c = s->c;
     struct env_disk *disk = c->env->disk;
+    (void)disk->ops->unlink(disk, s->part); /* it may be a link, or another user's file */
     int err = disk->ops->open(
-        disk, s->part, ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_TRUNC | ENV_OPEN_BACKGROUND,
-        0600, &s->file);
+        disk, s->part, ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL | ENV_OPEN_BACKGROUND, 0600,
+        &s->file);
     s->size = s->shown_ms = 0;
     s->has_begun = false;
     s->version[0] = '\0';

@@ -9,26 +9,32 @@
  *     DIR/cairn-copy.lock     the lock file
  *     DIR/copy/               contains all paths from tmpdir_path
  *
+ * The copy holds every secret of a cluster, so DIR must be private (os/private_dir.h), and `copy` is
+ * always new.
+ *
  * SIGINT and SIGTERM remove the directory and end the program, unless the caller installs its own
  * handlers.
  *
  * Thread: main. Blocks on the disk.
  */
-#ifndef CTL_BACKUP_TMPDIR_H
-#define CTL_BACKUP_TMPDIR_H
+#ifndef UTL_TMPDIR_H
+#define UTL_TMPDIR_H
 
 #include "env/env.h"
+#include "os/private_dir.h"
 
 struct tmpdir {
     struct env *env;
-    const char *dir;
+    char *dir; /* as the user knows it */
+    struct os_private_dir handle;
     char *copy;
     struct env_file *lock_file;
 };
 
-/* Creates and locks `dir`, or empties one that a killed command left. `env` and `dir` must outlive
- * `s`, and `s` must not move.
- * Errors: ERR_EXISTS (`dir` exists without a lock file), ERR_LOCKED (another command uses it), or
+/* Creates and locks `dir`, or empties one that a killed command left. If `dir` is "", creates one
+ * in TMPDIR or /var/tmp, and removes those of killed commands there. `env` must outlive `s`, and `s`
+ * must not move.
+ * Errors: ERR_EXISTS (`dir` is not one of ours), ERR_LOCKED (another command uses it), or
  * the disk's. */
 MUST_USE int tmpdir_open(struct tmpdir *s, struct env *env, const char *dir, struct buf *error);
 /* Returns the path of `name` in the directory. The caller frees it with mem_free. */
