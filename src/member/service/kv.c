@@ -12,6 +12,7 @@
  * wire type crashes the process.
  */
 #include "base/limits.h"
+#include "http/client_quota.h"
 #include "service/internal.h"
 
 static struct service *service_of(struct grpc_call *call)
@@ -23,6 +24,17 @@ static struct service *service_of(struct grpc_call *call)
 static bool has_unread_responses(const struct grpc_call *call)
 {
     return grpc_call_has_response_backlog(call) && grpc_call_is_over_response_quota(call);
+}
+
+/* A small response never waits for memory, so the number of calls must be bounded before they run.
+ * Returns false if it has rejected the call. */
+static bool admit(struct grpc_call *call)
+{
+    if (client_quota_exceeds_call_memory(grpc_call_quota(call), service_of(call)->open_calls)) {
+        service_reject(call, ERR_RPC_TOO_MANY_REQUESTS);
+        return false;
+    }
+    return true;
 }
 
 static struct service_call *proposal_begin(struct grpc_call *call, uint32_t which,
@@ -47,6 +59,9 @@ static int put_check_cost(struct service_call *sc, const struct auth_info *ident
 
 static void put_on_message(struct grpc_call *call, struct slice msg)
 {
+    if (!admit(call)) {
+        return;
+    }
     struct wire_put_req put;
     int err = wire_put_req_decode(msg, &put);
     if (err != 0) {
@@ -79,6 +94,9 @@ static int delete_check_cost(struct service_call *sc, const struct auth_info *id
 
 static void delete_on_message(struct grpc_call *call, struct slice msg)
 {
+    if (!admit(call)) {
+        return;
+    }
     struct wire_delete_req del;
     int err = wire_delete_req_decode(msg, &del);
     if (err != 0) {
@@ -255,6 +273,9 @@ static void txn_on_caller_confirmed(struct service_call *sc)
 
 static void txn_on_message(struct grpc_call *call, struct slice msg)
 {
+    if (!admit(call)) {
+        return;
+    }
     struct service *s = service_of(call);
     if (has_too_many_ops(s, msg)) {
         service_reject(call, ERR_RPC_TOO_MANY_OPS);
@@ -278,6 +299,9 @@ static void txn_on_message(struct grpc_call *call, struct slice msg)
 static void range_start(struct grpc_call *call, struct slice msg, bool is_stream,
                         void (*on_reply)(struct service_call *sc))
 {
+    if (!admit(call)) {
+        return;
+    }
     struct service_call *sc = service_call_begin(service_of(call), call, CORE_RANGE, on_reply);
     int err = wire_range_req_decode(service_call_retain_message(sc, msg), &sc->range);
     if (err != 0) {

@@ -23,6 +23,7 @@
 #include "base/failpoint.h"
 #include "base/limits.h"
 #include "http/client_quota.h"
+#include "mvcc/plan_memory.h"
 #include "service/internal.h"
 
 enum { SLICE_FIRST_BYTES = 64 << 10, QUOTA_WAIT_MS = 10, QUOTA_WAIT_MAX_MS = 320 };
@@ -39,8 +40,9 @@ struct range_source {
     size_t trailer_offset;
     struct mvcc_fragment *slice; /* in flight or ready to send */
     size_t slice_offset;
-    size_t slice_max; /* byte limit of the next slice */
-    size_t charged;   /* bytes charged to the client's quota */
+    size_t slice_max;     /* byte limit of the next slice */
+    size_t charged;       /* bytes charged to the client's quota */
+    size_t request_bytes; /* of a large unary request, charged as in flight */
     struct pinned_user pin;
     uint64_t auth_epoch; /* of the last permission check */
     struct backend_view *view;
@@ -69,6 +71,16 @@ static void quota_acquire(struct range_source *rs, size_t bytes)
 {
     rs->charged += bytes;
     (void)client_quota_acquire(grpc_call_quota(rs->call), CLIENT_QUOTA_UNSENT_BYTES, bytes);
+}
+
+/* Charges what the plan has loaded since it was built. */
+static int plan_charge(struct range_source *rs)
+{
+    struct mvcc_plan *plan = &rs->sc->plan;
+    uint64_t before = plan->charged_bytes;
+    int err = mvcc_plan_charge(plan);
+    quota_acquire(rs, plan->charged_bytes - before);
+    return err;
 }
 
 /* Returns true if the next slice may be read. Otherwise schedules another pull. */
@@ -272,6 +284,11 @@ static int source_pull(struct grpc_source *src, uint8_t *dst, size_t max, size_t
     rs->head_offset +=
         copy_some(&out, rs->head.data + rs->head_offset, rs->head.len - rs->head_offset);
     err = pull_plan(rs, &out);
+    int charge_err = plan_charge(rs);
+    if (charge_err != 0) {
+        err = charge_err;
+        goto out;
+    }
     if (err == 0 && rs->is_kvs_done) {
         rs->trailer_offset +=
             copy_some(&out, rs->trailer + rs->trailer_offset, rs->trailer_len - rs->trailer_offset);
@@ -302,9 +319,21 @@ static struct range_source *source_new(struct service_call *sc, const struct grp
 
 /* ---- unary ---- */
 
+/* gRPC stops charging for a request when its call finishes, but the source still holds it. */
+static void request_charge(struct range_source *rs)
+{
+    const struct service_call *sc = rs->sc;
+    size_t bytes = (sc->msg != NULL ? sc->msg->len : 0) + (sc->has_arena ? sc->arena.used : 0);
+    if (bytes >= LIMIT_LARGE_REQUEST_BYTES) {
+        rs->request_bytes = bytes;
+        (void)client_quota_acquire(grpc_call_quota(rs->call), CLIENT_QUOTA_INFLIGHT_BYTES, bytes);
+    }
+}
+
 static void unary_close(struct grpc_source *src)
 {
     struct range_source *rs = container_of(src, struct range_source, source);
+    client_quota_release(grpc_call_quota(rs->call), CLIENT_QUOTA_INFLIGHT_BYTES, rs->request_bytes);
     quota_release(rs);
     rs->call = NULL;
     rs->has_source = false;
@@ -349,6 +378,7 @@ void range_respond(struct service_call *sc)
         return;
     }
     struct range_source *rs = source_new(sc, &unary_ops);
+    request_charge(rs);
     if (is_small) {
         buf_append_slice(&rs->head, buf_slice(out));
     } else {
@@ -407,6 +437,12 @@ static void next_chunk(struct range_source *rs)
     struct mvcc_chunk chunk;
     FAILPOINT(beforeRangeStreamChunk);
     mvcc_plan_chunk(&rs->sc->plan, s->o.request_bytes_max, &chunk);
+    int err = plan_charge(rs);
+    if (err != 0) {
+        service_reject(rs->call, err);
+        stream_free(rs);
+        return;
+    }
     struct buf inner = BUF_INIT;
     buf_clear(&rs->head);
     rs->head_offset = 0;

@@ -20,7 +20,8 @@ enum {
     KEY_BYTES = 64,
     NAME_BYTES = 48, /* prefix of the name that is logged */
     BUCKETS = 1024,
-    V6_NET_BYTES = 8, /* an IPv6 host usually controls its whole /64 */
+    CALL_BYTES = 12 << 10, /* a stream, a small decoded request and a small response */
+    V6_NET_BYTES = 8,      /* an IPv6 host usually controls its whole /64 */
 };
 
 /* Identifies one client. */
@@ -50,8 +51,9 @@ struct client_quota_address {
 struct client_quota_table {
     struct client_quota_limits limits[CLIENT_QUOTA_KINDS];
     uint64_t used[CLIENT_QUOTA_KINDS];
-    size_t clients;         /* number of accounts */
-    bool is_under_pressure; /* memory is short */
+    uint64_t call_bytes_max; /* see client_quota_exceeds_call_memory */
+    size_t clients;          /* number of accounts */
+    bool is_under_pressure;  /* memory is short */
     bool is_overcommitted[CLIENT_QUOTA_KINDS];
     uint64_t rejections[CLIENT_QUOTA_KINDS];  /* since the last log line */
     uint64_t last_log_ms[CLIENT_QUOTA_KINDS]; /* 0: never */
@@ -272,6 +274,7 @@ struct client_quota_table *client_quota_table_create(const struct client_quota_o
 {
     struct client_quota_table *s = mem_zalloc(sizeof(*s));
     compute_limits(s->limits, opts);
+    s->call_bytes_max = memory_fraction(opts, 4, UINT64_MAX);
     for (size_t i = 0; i < BUCKETS; i++) {
         list_init(&s->buckets[i]);
         list_init(&s->address_buckets[i]);
@@ -401,6 +404,21 @@ bool client_quota_exceeds_fair_share(const struct client_quota *c, enum client_q
     uint64_t client_share = fair_share(limit, c->table->clients);
     return c->account->used[kind] > client_share &&
            c->used[kind] > fair_share(client_share, c->account->conns);
+}
+
+bool client_quota_exceeds_call_memory(const struct client_quota *c, uint64_t open_calls)
+{
+    if (c == NULL || c->table == NULL) {
+        return false;
+    }
+    const struct client_quota_table *s = c->table;
+    if (open_calls * CALL_BYTES + s->used[CLIENT_QUOTA_UNSENT_BYTES] < s->call_bytes_max) {
+        return false;
+    }
+    /* The reserve is small, because each new connection brings another share of it. */
+    return c->used[CLIENT_QUOTA_STREAMS] > 1 &&
+           client_quota_exceeds_fair_share(c, CLIENT_QUOTA_STREAMS,
+                                           s->call_bytes_max / CALL_BYTES / 4);
 }
 
 bool client_quota_table_is_scarce(const struct client_quota_table *s, enum client_quota_kind kind)

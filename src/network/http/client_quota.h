@@ -138,6 +138,10 @@ bool client_quota_table_poll_overcommit(struct client_quota_table *s, enum clien
  * client and this connection use more than their fair share. */
 bool client_quota_exceeds_fair_share(const struct client_quota *c, enum client_quota_kind kind,
                                      uint64_t limit);
+/* Returns whether a new call on this connection must be rejected for lack of memory. That is the case
+ * if the server's `open_calls` and unread responses use a quarter of memory_max, and the connection
+ * exceeds its fair share of a small reserve of calls. */
+bool client_quota_exceeds_call_memory(const struct client_quota *c, uint64_t open_calls);
 /* Returns whether more than half of the global limit is used, or memory is short. */
 bool client_quota_table_is_scarce(const struct client_quota_table *s, enum client_quota_kind kind);
 /* Returns whether the total usage exceeds the global limit. */

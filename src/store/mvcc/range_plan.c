@@ -7,7 +7,7 @@
  * list of a million keys must neither be held in memory nor block the main thread. There are three
  * modes:
  * - SINGLE: one lookup.
- * - LAZY (key order): the scan keeps the first refill_items items and only counts the rest, which
+ * - LAZY (key order): the scan keeps the items that fit its buffer and only counts the rest, which
  *   are reloaded when needed. At the newest revision, without filters and within the limit, the
  *   tree's totals replace the scan. A keys_only plan with leases keeps the lease of each such item,
  *   because a later put would remove it from the index.
@@ -25,7 +25,13 @@
 #include "base/thread_role.h"
 #include "base/limits.h"
 #include "mvcc/internal.h"
+#include "mvcc/plan_memory.h"
 #include "schema/compat_version.h"
+
+enum {
+    REFILL_KEY_BYTES = 16 << 10, /* a keys_only plan buffers this much, plus one key */
+    UNCHARGED_BYTES = 2 << 10,   /* so that a list with ordinary keys never waits for memory */
+};
 
 /* ---- validation ---- */
 
@@ -251,6 +257,37 @@ void mvcc_plan_end(struct mvcc_plan *plan)
     plan->items = NULL;
 }
 
+/* ---- memory ---- */
+
+static int charge_at_least(struct mvcc_plan *p, uint64_t bytes)
+{
+    if (bytes <= p->charged_bytes) {
+        return 0;
+    }
+    return mvcc_memory_charge(p->store, &p->charged_bytes, bytes);
+}
+
+int mvcc_plan_charge(struct mvcc_plan *plan)
+{
+    if (plan->mode == MVCC_PLAN_SINGLE || plan->mode == MVCC_PLAN_RESPONSE) {
+        return 0;
+    }
+    uint64_t bytes =
+        plan->kv_bytes.len + plan->leases.len + plan->scan_key.len + plan->load_key.len;
+    if (plan->items_len > MVCC_REFILL_ITEMS) {
+        bytes += plan->items_len * sizeof(*plan->items);
+    }
+    if (bytes <= plan->charged_bytes + UNCHARGED_BYTES) {
+        return 0;
+    }
+    return charge_at_least(plan, bytes);
+}
+
+static bool is_buffer_full(const struct mvcc_plan *p)
+{
+    return p->items_len >= p->store->opts.refill_items || p->kv_bytes.len >= REFILL_KEY_BYTES;
+}
+
 /* ---- build ---- */
 
 static enum key_fields fields_of(const struct mvcc_plan *p)
@@ -265,7 +302,7 @@ static int lazy_add(struct mvcc_plan *p, const struct keyview *v, struct mvcc_it
                     const struct wire_kv *kv)
 {
     p->kvs_bytes += kvs_field_bytes(item.len);
-    if (p->matched < p->store->opts.refill_items) {
+    if (!is_buffer_full(p)) {
         mvcc_plan_items_add(p, item);
         if (p->keys_only) {
             wire_kv_encode(kv, buf_extend(&p->kv_bytes, item.len));
@@ -275,11 +312,16 @@ static int lazy_add(struct mvcc_plan *p, const struct keyview *v, struct mvcc_it
     if (p->matched == p->loaded) {
         keyview_copy_key(v, &p->load_key);
     }
-    if (!p->keeps_lease) {
+    if (!p->keys_only) {
         return 0;
     }
-    buf_append_varint(&p->leases, (uint64_t)kv->lease);
-    return mvcc_memory_charge(p->store, &p->charged_bytes, p->leases.len);
+    if (p->keeps_lease) {
+        buf_append_varint(&p->leases, (uint64_t)kv->lease);
+    }
+    /* Reserves what a reload needs, while the read can still wait. The buffer grows by doubling, and
+     * load_key holds another key. */
+    uint64_t buffered = u64_min(p->kvs_bytes, REFILL_KEY_BYTES + (uint64_t)item.len);
+    return charge_at_least(p, p->leases.len + 2 * buffered + item.len);
 }
 
 /* Adds a match. `stored` has its lease and value, if the plan needs them. */
@@ -361,6 +403,7 @@ static int scan(struct mvcc_plan *p)
         p->store->counts.work += WORK_VISIT;
     }
     p->is_scanned = true;
+    buf_deinit(&p->scan_key);
     return 0;
 }
 
@@ -370,6 +413,13 @@ int mvcc_plan_build_step(struct mvcc_plan *plan)
         return 0;
     }
     int err = plan->is_scanned ? 0 : scan(plan);
+    if (err != 0 && err != ERR_AGAIN && err != ERR_COLD) {
+        return err;
+    }
+    int charge_err = mvcc_plan_charge(plan);
+    if (charge_err != 0) {
+        return charge_err;
+    }
     if (err != 0) {
         return err;
     }
@@ -437,9 +487,7 @@ void mvcc_plan_load(struct mvcc_plan *plan, uint64_t want)
     struct keyindex_iter it;
     keyindex_iter_init(&it, &plan->store->index, buf_slice(&plan->load_key),
                        buf_slice(&plan->range_end), plan->is_open_end, plan->rev);
-    uint32_t buffered_max = plan->store->opts.refill_items;
-    want = want < buffered_max ? buffered_max : want;
-    while (left > 0 && plan->items_len < want) {
+    while (left > 0 && (plan->items_len < want || !is_buffer_full(plan))) {
         struct keystate state;
         struct keyview key;
         bool has_key = keyindex_iter_next_entry(&it, &key);

@@ -174,6 +174,29 @@ def test_reads_wait_for_the_memory_of_unsent_responses(t):
     check('reads in the log', c, 11)
 
 
+KEYS_ONLY = op_range(*ALL, keys_only=True).request_range
+
+
+@pytest.mark.parametrize('method, message, key_sizes, connections, calls', [
+    pytest.param('Range', KEYS_ONLY, [200] * 1500, 1, 3000, id='keys_only'),
+    pytest.param('Range', KEYS_ONLY, [100_000] * 8, 1, 1000, id='long_keys'),
+    pytest.param('RangeStream', KEYS_ONLY, [100_000] * 8, 1, 1000, id='chunks'),
+    pytest.param('Range', op_range(*ALL).request_range, [100] * 1024 + [1_000_000], 1, 300, id='long_cursor'),
+    pytest.param('Txn', txn([compare(b'none')], [op_put(b'a', b'')], [op_range(*ALL)]), [50] * 200, 8, 3000, id='small_writes'),
+])
+def test_stalled_calls_stay_below_the_limit(t, method, message, key_sizes, connections, calls):
+    c = start(t, 1)
+    port = c.members[0].client_port
+    Client(port).call(KV + 'Txn', txn(success=nested([op_put(b'k/%06d' % i + bytes(n), b'') for i, n in enumerate(key_sizes)])))
+    peers = [h2raw.Peer(port, window=100) for _ in range(connections)]
+    for peer in peers:
+        for _ in range(calls):
+            peer.call(message, path=KV + method)
+        peer.wait(peer.call(op_range(b'none').request_range))
+    Client(port).put(b'a', b'')
+    check('stalled calls', c, 3)
+
+
 def test_an_unread_response_survives_a_compaction(t):
     member = t.server().start()
     caller, value = Client(member.client_port), bytes(range(250)) * 4000
