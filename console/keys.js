@@ -198,7 +198,7 @@ export class Keys {
   drawKey(kv) {
     const key = bytesOf(kv.key);
     const lease = el('dd', {}, kv.lease ? idText(kv.lease) : 'none');
-    if (kv.lease) this.drawLease(kv.lease, lease);
+    if (kv.lease && !this.context.source) this.drawLease(kv.lease, lease);
     this.value = el('div', {});
     this.versions = el('ol', { class: 'versions' });
     this.older = el('button', { type: 'button', onclick: () => this.addVersions() }, 'Older versions');
@@ -208,7 +208,7 @@ export class Keys {
       el('dt', {}, 'Created'), el('dd', {}, `rev ${kv.create_revision}`),
       el('dt', {}, 'Version'), el('dd', {}, count(Number(kv.version))), el('dt', {}, 'Lease'), lease),
     this.value, el('div', { class: 'row actions' },
-      el('a', { class: 'button', href: `#watch/${encodeURIComponent(keyText(key))}/one` }, 'Watch'),
+      !this.context.source && el('a', { class: 'button', href: `#watch/${encodeURIComponent(keyText(key))}/one` }, 'Watch'),
       this.context.writes && this.writeButtons(kv)),
     el('h3', {}, 'History'), this.versions, this.older);
     this.addVersion(kv);

@@ -60,7 +60,7 @@ function decoded(part) {
 
 function route() {
   const [name, ...rest] = location.hash.slice(1).split('/').map(decoded);
-  const page = PAGES.includes(name) ? name : 'overview';
+  const page = Object.hasOwn(pages, name) ? name : Object.keys(pages)[0];
   if (at(page).hidden) scrollTo(0, 0);
   for (const p of PAGES) at(p).hidden = p !== page;
   for (const a of document.querySelectorAll('nav a')) {
@@ -84,10 +84,14 @@ document.addEventListener('keydown', (event) => {
   event.preventDefault();
 });
 
-const { writes, version } = await about().catch(() => ({ writes: false }));
+const { writes, version, source } = await about().catch(() => ({ writes: false }));
 at('version').textContent = version || '';
-const context = { writes, version, onError, onResponse };
-pages = {
+const context = { writes, version, source, onError, onResponse };
+if (source) {
+  at('keys').append(el('p', { id: 'source', class: 'muted' }, `Read-only view of ${source}`));
+  for (const a of document.querySelectorAll('nav a')) a.hidden = a.hash !== '#keys';
+}
+pages = source ? { keys: new Keys(at('keys'), context) } : {
   overview: new Overview(at('overview'), context),
   keys: new Keys(at('keys'), context),
   watch: new Watch(at('watch'), context),

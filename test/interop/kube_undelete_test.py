@@ -42,9 +42,9 @@ WIDGETS = item('apiextensions.k8s.io/v1', 'CustomResourceDefinition', 'widgets.e
 
 
 class Kubernetes:
-    def __init__(self, t, deployments, api_args=()):
+    def __init__(self, t, deployments, api_args=(), store=None):
         self.t, self.program = t, conda.kubernetes_tools(t.build) / 'kubectl'
-        self.store, _ = start_with_backup(t)
+        self.store = store or start_with_backup(t)[0]
         self.api = ApiServer(t, [self.store], api_args)
         Kubelets([self.api])
         self.apply(WIDGETS, item('v1', 'Namespace', 'prod'), *(item('v1', 'PersistentVolume', f'v{i}', spec=STORAGE | {
@@ -193,3 +193,15 @@ def test_a_stuck_namespace_and_a_deleted_definition(t):
     run(cancel, int(re.findall(r'revision (\d+).*terminating', run(versions))[-1]) - 1)
     k.start_controllers()
     k.assert_stays(before)
+
+
+def test_snapshots_of_plain_etcd(t):
+    k = Kubernetes(t, deployments=2, store=t.server(binary=str(t.reference('3.7')['etcd'])).start())
+    before = k.uids()
+    k.store.ctl('snapshot', 'save', 'older.db')
+    for source, text in (('older.db', 'as old as the snapshot'), ('after.db', 'its history has the deletion')):
+        k.kubectl('delete', 'namespace', 'prod')
+        k.store.ctl('snapshot', 'save', 'after.db')
+        assert text in k.undelete(f'--source={source}', '--apply')[0]
+        k.assert_stays(before)
+        print(f'{source}: {len(before)} objects with their UIDs')

@@ -18,7 +18,7 @@ packages() {
     cluster) echo "python3 openssl" ;;
     clients) echo "$(packages cluster) python3-grpcio python3-protobuf python3-hpack protobuf-compiler" ;;
     # Never add etcd-server or prometheus: installing them starts a service. The tests use tools/setup/unpack_deb.sh.
-    test) echo "$(packages unit) $(packages clients) python3-pytest python3-websocket ca-certificates curl iproute2 util-linux mount procps" ;;
+    test) echo "$(packages unit) zstd $(packages clients) python3-pytest python3-websocket ca-certificates curl iproute2 util-linux mount procps" ;;
     test-rest)
         echo "$(packages test) $(packages chaos) $(packages check) $(packages docs) git xz-utils zstd" \
             "chromium|chromium-browser nghttp2-client valgrind"

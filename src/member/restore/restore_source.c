@@ -12,8 +12,7 @@
 #include "bolt/whole_file.h"
 #include "driver/wal_replay.h"
 #include "restore/manual_restore_internal.h"
-
-enum { COPY_BYTES = 1 << 20 };
+#include "backup/datadir/snapshot_file.h"
 
 bool manual_is_own_backup(const struct manual_restore_options *o)
 {
@@ -125,33 +124,17 @@ static int confirmed_point_compare(const struct manual_restore *m)
 
 struct snapshot_reader {
     struct manual_restore *m;
+    struct snapshot_stream stream;
     uint64_t offset;
 };
-
-static int file_chunk_read(const struct snapshot_reader *r, struct buf *out, struct buf *error)
-{
-    struct env_file *file = r->m->options->snapshot;
-    size_t len = 0;
-    buf_reserve(out, COPY_BYTES);
-    int err = file->ops->read_at(file, out->data + out->len, COPY_BYTES, r->offset, &len);
-    if (err != 0) {
-        buf_printf(error, "cannot read %s: ", r->m->options->path);
-        env_disk_error(r->m->st->staging.disk, error);
-        return err;
-    }
-    out->len += len;
-    return 0;
-}
 
 /* A stream of unknown size must not fill the disk of the running member. */
 static int chunk_read(void *reader, struct buf *out, struct buf *error)
 {
     struct snapshot_reader *r = reader;
-    const struct manual_restore_options *o = r->m->options;
     struct startup *st = r->m->st;
     size_t before = out->len;
-    int err = o->snapshot != NULL ? file_chunk_read(r, out, error)
-                                  : o->read_input(st->options.arg, out, error);
+    int err = snapshot_stream_read(&r->stream, out, error);
     if (err != 0) {
         return err;
     }
@@ -177,22 +160,16 @@ static int snapshot_read(struct manual_restore *m)
     if (err != 0) {
         return err;
     }
-    struct snapshot_reader reader = {.m = m};
+    struct snapshot_reader reader = {
+        .m = m,
+        .stream = {
+            .name = o->path, .file = o->snapshot, .read = o->read_input, .arg = st->options.arg}};
+    conf.file = o->path;
     err = restore_snapshot_copy(&conf, chunk_read, &reader, m->file, st->error);
-    if (reader.offset == 0 && (err == 0 || err == ERR_CHECKSUM)) {
-        buf_clear(st->error);
-        return error_append(st->error, ERR_INVALID, "%s is empty. With `kubectl exec`, add -i",
-                            o->path);
+    if (err == ERR_INVALID && reader.offset == 0 && o->snapshot == NULL) {
+        buf_append_cstr(st->error, ". With `kubectl exec`, add -i");
     }
-    if (err == ERR_CHECKSUM) {
-        buf_clear(st->error);
-        buf_printf(
-            st->error,
-            "%s is truncated or corrupt: its checksum is missing or wrong. Copy it again, or use "
-            "another snapshot. "
-            "Only for a copy of member/snap/db, which has no checksum, add --skip-hash-check",
-            o->path);
-    }
+    snapshot_stream_deinit(&reader.stream);
     return err;
 }
 

@@ -5,6 +5,7 @@
 #include "base/error_text.h"
 #include "base/hash.h"
 #include "bolt/page.h"
+#include "bolt/whole_file.h"
 
 #define META_EXT_MAGIC 0x4E524943u /* "CIRN" */
 
@@ -179,4 +180,19 @@ const char *meta_error_text(int err)
     case ERR_CHECKSUM: return "checksum error";
     default: return "invalid database";
     }
+}
+
+uint64_t bolt_required_bytes(struct slice head)
+{
+    struct meta newest = {0}, m;
+    uint64_t bytes;
+    /* The first page may be torn, so the second one is sought at every possible page size. */
+    for (uint64_t at = 0; at + META_PAGE_BYTES <= head.len;
+         at = u64_max(2 * at, BOLT_PAGE_SIZE_MIN)) {
+        if (meta_decode(head.data + at, &m) == 0 && (at == 0 || at == m.page_size) &&
+            m.txid >= newest.txid) {
+            newest = m;
+        }
+    }
+    return __builtin_mul_overflow(newest.hwm, newest.page_size, &bytes) ? 0 : bytes;
 }

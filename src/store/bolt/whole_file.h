@@ -65,6 +65,10 @@ MUST_USE int bolt_page_repair(struct bolt_db *db, const struct bolt_missing_page
 
 /* ---- checking and copying ---- */
 
+/* Returns the size that the newest valid meta page in `head`, the start of a file, requires of that
+ * file. Returns 0 if there is no such page. Does no I/O. */
+uint64_t bolt_required_bytes(struct slice head);
+
 /* Checks the file's consistency like bbolt's Tx.Check, and calls on_problem (may be NULL) with
  * bbolt's message for each problem. Read tx only. Returns 0 if there is none, ERR_CORRUPT if there
  * are problems, or another error if the check could not run. Leaked pages ("unreachable unfreed")

@@ -71,6 +71,8 @@ struct step {
 
 struct mvcc_store {
     struct mvcc_options opts;
+    struct bolt_bucket
+        *offline_records; /* read instead of opts.backend (offline_reader.h); or NULL */
     struct keyindex index;
     int64_t current_rev;
     int64_t compact_rev;

@@ -12,7 +12,7 @@
 #define MVCC_OFFLINE_READER_H
 
 #include "bolt/bolt.h"
-#include "wire/kv.h"
+#include "mvcc/mvcc.h"
 
 struct mvcc_offline_reader;
 
@@ -38,5 +38,17 @@ void mvcc_offline_release(struct mvcc_offline_record *r);
  * the compact revision. Skips the empty key. Stops at the first nonzero result and returns it. */
 int mvcc_offline_scan(const struct mvcc_offline_reader *p, struct slice prefix, int64_t rev,
                       int (*on_key)(void *arg, struct slice key), void *arg);
+/* Calls `on_deletion` for each deleted key above the compact revision, oldest first. Reads all records. */
+MUST_USE int mvcc_offline_deletions(const struct mvcc_offline_reader *p,
+                                    void (*on_deletion)(void *arg, struct slice key, int64_t rev),
+                                    void *arg);
+/* Appends the RangeResponse that a member would send; its header has only the revision. Also returns
+ * ERR_RPC_* or ERR_NOMEM. Thread: main. */
+MUST_USE int mvcc_offline_range(struct mvcc_offline_reader *p, const struct wire_range_req *req,
+                                struct buf *out);
+/* Makes mvcc_offline_range behave as this version instead of the latest. `compat` outlives `p`. */
+void mvcc_offline_set_compat(struct mvcc_offline_reader *p, const struct compat_state *compat);
+/* Returns the store, for the functions that read only its index, such as mvcc_largest. */
+const struct mvcc_store *mvcc_offline_store(const struct mvcc_offline_reader *p);
 
 #endif

@@ -182,7 +182,7 @@ static size_t lookup_batch(const struct mvcc_plan *p, size_t capacity, struct ba
 {
     struct backend_rev revs[BOLT_MULTI_GET_MAX];
     size_t count = 0, bytes = 0;
-    if (p->items_len - p->item_at < 2 || p->keys_only) {
+    if (p->items_len - p->item_at < 2 || p->keys_only || p->store->offline_records != NULL) {
         return 0;
     }
     for (size_t i = p->item_at; i < p->items_len && count < BOLT_MULTI_GET_MAX &&

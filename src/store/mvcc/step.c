@@ -151,8 +151,24 @@ void mvcc_fetch_clear(struct mvcc_fetch *f)
 
 /* ---- records ---- */
 
+static int offline_record_get(struct mvcc_store *s, struct mvcc_item item,
+                              struct backend_record *out)
+{
+    uint8_t key[BACKEND_TOMBSTONE_BYTES];
+    size_t len = backend_rev_encode((struct backend_rev){item.main, item.sub, false}, key);
+    int err = bolt_bucket_get(s->offline_records, 0, slice_make(key, len), &out->page);
+    if (err != 0) {
+        return err == ERR_NOT_FOUND ? ERR_CORRUPT : err;
+    }
+    out->value = out->page.value;
+    return 0;
+}
+
 int mvcc_record_get(struct mvcc_store *s, struct mvcc_item item, struct backend_record *out)
 {
+    if (s->offline_records != NULL) {
+        return offline_record_get(s, item, out);
+    }
     struct mvcc_fetch *f = s->step.fetch;
     for (size_t i = 0; f != NULL && i < f->len; i++) {
         const struct fetch_record *r = &f->records[i];

@@ -23,7 +23,9 @@ void cli_each_flag(const struct cli_app *app, const struct cli_cmd *const *path,
     for (size_t i = depth; i > 0; i--) {
         const struct cli_flag *f = path[i - 1]->persistent;
         for (; f != NULL && f->name != NULL; f++) {
-            fn(arg, f, i < depth);
+            if (!f->is_cairn_only || !app->is_etcd) {
+                fn(arg, f, i < depth);
+            }
         }
     }
     fn(arg, &cli_flag_help, false);

@@ -182,6 +182,24 @@ int ctl_apply_env(struct ctl *c)
     return rc;
 }
 
+int ctl_select_format(struct ctl *c)
+{
+    int rc = 0;
+    if (!print_format_parse(cli_text(c->cli, "write-out"), &c->printer.format)) {
+        rc = cli_fail(&c->fail, CLI_RC_BAD_FEATURE, "unsupported output format");
+        buf_append_cstr(
+            &c->advice,
+            c->is_etcd_name
+                ? ""
+                : "  --write-out (-w) must be one of simple, table, json, fields, protobuf.\n");
+    }
+    c->printer.is_hex = cli_bool(c->cli, "hex");
+    c->printer.is_interactive = !c->is_etcd_name && os_is_tty(OS_STDOUT);
+    c->printer.is_default_format =
+        c->printer.is_interactive && !cli_is_changed(c->cli, "write-out");
+    return rc;
+}
+
 int ctl_load_settings(struct ctl *c)
 {
     if (c->has_settings) {
@@ -208,23 +226,14 @@ int ctl_load_settings(struct ctl *c)
         goto out;
     }
     rc = read_user(c);
-    if (rc == 0 && !print_format_parse(cli_text(c->cli, "write-out"), &c->printer.format)) {
-        rc = cli_fail(&c->fail, CLI_RC_BAD_FEATURE, "unsupported output format");
-        buf_append_cstr(
-            &c->advice,
-            c->is_etcd_name
-                ? ""
-                : "  --write-out (-w) must be one of simple, table, json, fields, protobuf.\n");
+    if (rc == 0) {
+        rc = ctl_select_format(c);
     }
     if (rc != 0) {
         goto out;
     }
     rc = check_endpoints(c, c->endpoints, c->endpoint_count);
 out:
-    c->printer.is_hex = cli_bool(c->cli, "hex");
-    c->printer.is_interactive = !c->is_etcd_name && os_is_tty(OS_STDOUT);
-    c->printer.is_default_format =
-        c->printer.is_interactive && !cli_is_changed(c->cli, "write-out");
     c->has_settings = rc == 0;
     return rc;
 }

@@ -94,6 +94,8 @@ MUST_USE int ctl_apply_config(struct ctl *c);
 MUST_USE int ctl_apply_config_backup_key(struct ctl *c);
 /* Makes later TLS connections use a certificate for root, which the client CA in `dir` signs. Its key exists only in this process. */
 MUST_USE int ctl_act_as_root(struct ctl *c, const char *dir);
+/* Applies --write-out and --hex. Part of ctl_load_settings. */
+MUST_USE int ctl_select_format(struct ctl *c);
 /* Sets c->endpoints. Part of ctl_load_settings. */
 MUST_USE int ctl_discover(struct ctl *c);
 /* Creates a client for these endpoints and logs in if a user is given. The settings must be loaded.

@@ -13,6 +13,7 @@
 #include "mvcc/hash.h"
 #include "os/os.h"
 #include "schema/schema.h"
+#include "backup/datadir/snapshot_file.h"
 
 enum { LOCK_POLL_MS = 50, PROBLEMS_MAX = 1000 };
 
@@ -207,11 +208,41 @@ static int status_of(struct bolt_tx *tx, struct utl_status *out, struct buf *err
     return 0;
 }
 
+/* etcdutl omits this, and so passes snapshots that it cannot restore. */
+static int checksum_check(struct env_disk *disk, const char *path, struct buf *error)
+{
+    struct env_stat st;
+    struct env_file *f;
+    bool has_checksum;
+    if (disk->ops->stat(disk, path, &st) != 0 || st.is_dir) {
+        return 0; /* utl_db_open fails with etcd's text */
+    }
+    int err = disk->ops->open(disk, path, ENV_OPEN_READ, 0, &f);
+    if (err != 0) {
+        buf_printf(error, "open %s: ", path);
+        os_append_errno(error);
+        return err;
+    }
+    err = snapshot_file_inspect(f, path, &has_checksum, error);
+    if (err == 0 && has_checksum) {
+        err = snapshot_file_verify(f, path, error);
+    } else if (err == 0) {
+        log_warn("this database file has no checksum, so a changed value can go unnoticed",
+                 LOG_STR("path", path));
+    }
+    f->ops->close(f);
+    return err;
+}
+
 int utl_status(struct env *env, const char *path, struct utl_status *out, struct buf *error)
 {
     struct bolt_db *db;
     struct bolt_tx *tx;
-    int err = utl_db_open(env, path, true, 0, &db, error);
+    int err = checksum_check(env->disk, path, error);
+    if (err != 0) {
+        return err;
+    }
+    err = utl_db_open(env, path, true, 0, &db, error);
     if (err != 0) {
         return err;
     }

@@ -22,12 +22,12 @@
 #include "os/os.h"
 #include "backup/datadir/new_cluster.h"
 #include "utl/tmpdir.h"
+#include "utl/source.h"
 
 enum {
     /* above any revision that a client can have seen; see
      * docs/how-to/disaster-recovery.md */
     REVISION_BUMP = 1000000000,
-    PROGRESS_MS = 2000,
     TIME_BYTES = 40,
     SECONDS_END = 19, /* offsets in 2026-01-02T03:04:05.678901Z */
     ZONE_AT = 26,
@@ -45,7 +45,6 @@ struct recover {
     struct offline_member member;
     const char *file; /* the snapshot to write; NULL: only inspect */
     struct wal_replay_result replayed;
-    uint64_t progress_log_ms;
     bool is_json;
 };
 
@@ -359,40 +358,6 @@ static int show_result(struct recover *r)
 
 /* ---- recovering ---- */
 
-static void on_progress(void *arg, raft_index applied, raft_index last)
-{
-    struct recover *r = arg;
-    uint64_t now = env_mono_ms(r->u->env);
-    if (now - r->progress_log_ms >= PROGRESS_MS) {
-        r->progress_log_ms = now;
-        log_level_set(LOG_INFO);
-        log_info("replaying the WAL", LOG_U64("index", applied), LOG_U64("last-index", last));
-        log_level_set(LOG_FATAL);
-    }
-}
-
-static int wal_apply(struct recover *r, const char *dir)
-{
-    struct buf cause = BUF_INIT;
-    const struct wal_replay_config conf = {
-        .env = r->u->env,
-        .data_dir = dir,
-        .name = offline_member_name(&r->member),
-        .wait = os_wait(r->u->env),
-        .on_progress = on_progress,
-        .arg = r,
-    };
-    log_level_set(LOG_FATAL); /* the temporary member's failure is in `cause` */
-    int err = wal_replay_run(&conf, &r->replayed, &cause);
-    log_level_set(LOG_INFO);
-    if (err != 0) {
-        buf_printf(r->error, "cannot replay the WAL on the temporary copy in %s: %s", dir,
-                   error_cstr(&cause, err));
-    }
-    buf_deinit(&cause);
-    return err;
-}
-
 /* Turns the copy's database into the snapshot file. */
 static int snapshot_create(struct recover *r, const char *dir)
 {
@@ -443,15 +408,10 @@ static int output_path_check(struct recover *r)
 
 static int recover_in(struct recover *r, const char *dir)
 {
-    int err = offline_member_copy(r->u->env, &r->paths, dir, r->member.log_bytes, os_file_clone,
-                                  r->error);
+    int err = utl_member_replay(r->u->env, &r->paths, &r->member, dir, &r->replayed, r->error);
     if (err != 0) {
         buf_append_cstr(r->error,
                         err == ERR_NO_SPACE ? ". Choose an output file on another disk" : "");
-        return err;
-    }
-    err = wal_apply(r, dir);
-    if (err != 0) {
         return err;
     }
     return snapshot_create(r, dir);
@@ -505,7 +465,7 @@ static int settings_read(struct recover *r, struct cli_ctx *ctx)
 int utl_run_recover(struct cli_ctx *ctx)
 {
     struct utl *u = ctx->user;
-    struct recover r = {.u = u, .error = &u->fail.text, .progress_log_ms = env_mono_ms(u->env)};
+    struct recover r = {.u = u, .error = &u->fail.text};
     utl_log_plainly(LOG_INFO);
     int rc = settings_read(&r, ctx);
     if (rc != 0) {

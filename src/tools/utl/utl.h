@@ -44,7 +44,7 @@ struct utl_status {
     char version[SEMVER_TEXT_MAX]; /* storage version; "": none */
 };
 
-/* Checks the structure of a snapshot or database file and summarizes it. Waits for the file lock
+/* Checks the checksum and the structure of a snapshot or database file and summarizes it. Waits for the file lock
  * without a limit. Returns ERR_CORRUPT if the check fails. */
 MUST_USE int utl_status(struct env *env, const char *path, struct utl_status *out,
                         struct buf *error);

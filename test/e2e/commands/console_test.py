@@ -397,3 +397,19 @@ def screenshots(t):
     b.click_text('Older versions')
     b.wait_text('This is the first version.')
     b.screenshot(ROOT / 'docs' / 'console-keys.png')
+
+
+def test_a_snapshot_file(t):
+    s = t.server().start()
+    for value in ('first', 'second'):
+        put(s, '/a/b/c', value)
+    s.ctl('snapshot', 'save', 's.db')
+    s.stop()
+    b = open_console(t, s, flags=['--source', t.dir / 's.db'])
+    b.wait_text('revision 3, 1 keys, checksum verified', '#source')
+    b.wait_text('1 key', 'a.directory')
+    b.run('location.hash = "#keys/%2Fa%2Fb%2F/%2Fa%2Fb%2Fc"')
+    b.wait_text('second', '.detail')
+    b.click_text('Older versions')
+    b.wait_text('This is the first version', '.detail')
+    assert 'Watch' not in b.text()

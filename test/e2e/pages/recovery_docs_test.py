@@ -81,8 +81,9 @@ def diagnosis(r):
 
 
 def undelete(r):
-    (preview, apply, versions, cancel, definition, find, preview_prefix, apply_prefix, changes, sizes, history, preview_key,
-     apply_key) = r.blocks(UNDELETE, 13)
+    (save, read, preview, apply, versions, cancel, definition, find, preview_prefix, apply_prefix, changes, sizes, history, preview_key,
+     apply_key) = r.blocks(UNDELETE, 15)
+    r.admin('''cairnctl put /registry/namespaces/kube-system '{"metadata":{"uid":"k"}}' ''')
     crd = '/registry/apiextensions.k8s.io/customresourcedefinitions/widgets.example.com'
     r.admin(f'cairnctl put {crd} v; cairnctl del {crd}')
     assert '1 applied' in r.run(definition)
@@ -106,6 +107,7 @@ def undelete(r):
     before, good_revision = contents(r), r.revision()
     r.admin("""cairnctl put /registry/namespaces/prod '{"metadata":{"deletionTimestamp":"2026-12-19T22:44:03Z"}}'
                cairnctl del /registry/pods/prod/ --prefix; cairnctl del /registry/namespaces/prod""")
+    assert ' to add, 0 to revert' in r.run(save) and 'LARGEST' in r.run(read)
     damaged = contents(r)
     assert ' to add, 0 to revert' in r.run(preview) and contents(r) == damaged
     r.run(apply)

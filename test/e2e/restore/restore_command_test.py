@@ -36,8 +36,8 @@ def mistakes_change_nothing(r):
     before = [r.at(name, STATE) for name in r.members]
     r.admin('head -c 9000 snapshot.db > truncated.db; truncate -s 8G large.db')
     for command, text in (
-            ('restore --yes truncated.db', 'truncated.db is truncated or corrupt'),
-            ('restore --yes --skip-hash-check truncated.db', 'holds no intact database'),
+            ('restore --yes truncated.db', 'truncated.db is truncated'),
+            ('restore --yes --skip-hash-check truncated.db', 'is truncated'),
             ('restore --yes <(cat snapshot.db)', 'is empty or not a regular file'),
             ('restore --yes large.db', f'not enough disk space in {DATA}'),
             ('restore --yes missing.db', 'cannot read missing.db'),

@@ -31,7 +31,10 @@ def test_snapshot_from_standard_input(t):
     m1, *others = c.members
     c.ctl('put', 'k', 'new')
     (t.dir / 'cut.db').write_bytes((t.dir / 'snapshot.db').read_bytes()[:-512])
-    refused(m1, 'standard input is truncated or corrupt', '--yes', '-', stdin=t.dir / 'cut.db')
+    refused(m1, 'standard input is truncated', '--yes', '-', stdin=t.dir / 'cut.db')
+    t.run(['gzip', '-k', 'snapshot.db'])
+    (t.dir / 'cut.gz').write_bytes((t.dir / 'snapshot.db.gz').read_bytes()[:-4])
+    refused(m1, 'its compressed data ends early', '--yes', '-', stdin=t.dir / 'cut.gz')
     refused(m1, 'standard input is empty', '--yes', '-')
     refused(m1, '--resume cannot tell', '--yes', '--resume', '-', stdin=t.dir / 'snapshot.db')
     refused(m1, 'answer with --yes', '-', stdin=t.dir / 'snapshot.db')

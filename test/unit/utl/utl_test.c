@@ -95,7 +95,7 @@ static void status_matches_etcdutl(void **state)
     assert_string_equal(buf_cstr(&f->reason), "stat /nonexistent: no such file or directory");
     buf_clear(&f->reason);
     assert_int_not_equal(utl_status(f->env, TEST_DATA "/ctl/print.txt", &st, &f->reason), 0);
-    assert_string_equal(buf_cstr(&f->reason), "invalid database");
+    assert_non_null(strstr(buf_cstr(&f->reason), "is not a snapshot"));
 }
 
 static void hashkv_matches_etcdutl(void **state)
@@ -330,7 +330,7 @@ static void rejects_invalid_snapshots(void **state)
     check_rejected(f, &conf, "snapshot missing hash but --skip-hash-check=false");
     assert_int_equal(env_write_file(f->env->disk, path, SLICE_LIT("short"), 0600), 0);
     conf.is_skip_hash_check = true;
-    check_rejected(f, &conf, "seek ");
+    check_rejected(f, &conf, path);
     conf.file = TEST_DATA "/ctl/print.txt";
     check_rejected(f, &conf, "failed to open database: ");
 }

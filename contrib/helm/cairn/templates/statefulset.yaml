@@ -97,6 +97,7 @@ spec:
             {{- end }}
             {{- /* These make `kubectl exec POD -- cairnctl` work. */}}
             - {name: ETCDCTL_ENDPOINTS, value: "{{ $scheme }}://127.0.0.1:2379"}
+            - {name: TMPDIR, value: /var/lib/cairn}
             {{- include "cairn.adminEnv" . | nindent 12 }}
           {{- with compact (list .Values.backup.credentialsSecret .Values.settingsSecret) }}
           envFrom:

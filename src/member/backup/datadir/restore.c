@@ -30,6 +30,7 @@
 #include "schema/schema.h"
 #include "snap/snap.h"
 #include "wal/wal.h"
+#include "backup/datadir/snapshot_file.h"
 
 enum { COPY_BYTES = 1 << 20, SECTOR_BYTES = 512, DB_MODE = 0600 };
 enum { TERM = 1 }; /* of a new cluster's initial entries and snapshot */
@@ -154,12 +155,11 @@ static int copy_open(struct copy *c)
     if (err != 0) {
         return fail_os(r, err, "open", r->conf->file);
     }
-    err = c->from->ops->size(c->from, &size);
-    if (err == 0 && size < SHA256_BYTES) {
-        buf_printf(r->error, "seek %s: invalid argument", r->conf->file);
-        return ERR_INVALID;
+    err = snapshot_file_inspect(c->from, r->conf->file, &c->has_hash, r->error);
+    if (err != 0) {
+        return err;
     }
-    c->has_hash = err == 0 && size % SECTOR_BYTES == SHA256_BYTES;
+    err = c->from->ops->size(c->from, &size);
     if (err == 0) {
         err = c->from->ops->read_at(c->from, c->want, SHA256_BYTES, size - SHA256_BYTES, &n);
     }
@@ -291,6 +291,10 @@ static int copy_stream(struct copy *c, restore_read_fn *read, void *arg, const c
         memmove(pending.data, pending.data + sectors.len, rest);
         pending.len = rest;
     }
+    if (err == 0 && c->size == 0 && pending.len > 0) { /* so that it is not reported as empty */
+        const struct slice all = buf_slice(&pending);
+        (void)c->to->ops->write_at(c->to, &all, 1, 0);
+    }
     c->has_hash = pending.len == SHA256_BYTES;
     if (c->has_hash) {
         memcpy(c->want, pending.data, SHA256_BYTES);
@@ -298,6 +302,26 @@ static int copy_stream(struct copy *c, restore_read_fn *read, void *arg, const c
     sha256_finish(sha, c->got);
     buf_deinit(&pending);
     return err;
+}
+
+/* Like copy_check, with our own texts. The copy lacks the checksum. */
+static int stream_check(struct copy *c)
+{
+    const struct restore_conf *conf = c->r->conf;
+    bool unused;
+    int err = snapshot_file_inspect(c->to, conf->file, &unused, c->r->error);
+    if (err != 0 || conf->is_skip_hash_check) {
+        return err;
+    }
+    if (!c->has_hash) {
+        return error_append(c->r->error, ERR_CHECKSUM,
+                            "%s has no checksum, or is truncated inside it. Only for a copy of "
+                            "member/snap/db, add --skip-hash-check",
+                            conf->file);
+    }
+    return memcmp(c->want, c->got, SHA256_BYTES) == 0
+               ? 0
+               : snapshot_file_fail_checksum(conf->file, c->r->error);
 }
 
 int restore_snapshot_copy(const struct restore_conf *conf, restore_read_fn *read, void *arg,
@@ -313,7 +337,7 @@ int restore_snapshot_copy(const struct restore_conf *conf, restore_read_fn *read
     if (err != 0) {
         goto out;
     }
-    err = copy_check(&c);
+    err = stream_check(&c);
     if (err != 0) {
         goto out;
     }

@@ -45,9 +45,18 @@ static const char *setting(const char *name)
     return value;
 }
 
+const char *backup_cmd_source(struct cli_ctx *ctx)
+{
+    const struct cli_value *v = cli_value_find(ctx, "source");
+    return v != NULL && v->is_changed ? cli_cstr(ctx, v->text) : NULL;
+}
+
 static const char *url_of(const struct backup_cmd *c, size_t url_arg_index)
 {
     struct cli_ctx *ctx = c->ctx;
+    if (backup_cmd_source(ctx) != NULL) {
+        return backup_cmd_source(ctx);
+    }
     return ctx->arg_count > url_arg_index ? cli_cstr(ctx, ctx->args[url_arg_index])
                                           : setting("BACKUP_TO");
 }
@@ -176,6 +185,7 @@ int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index)
                                   "URL, or set CAIRN_BACKUP_TO");
         return ERR_INVALID;
     }
+    c->url = o.url;
     utl_log_plainly(LOG_INFO);
     int err = backup_cmd_resolve_time(c->env, c->ctx, c->error);
     if (err == 0) {

@@ -21,19 +21,19 @@
 /* The flags of every command that reads a repository. */
 /* clang-format off */
 #define BACKUP_CMD_FLAGS                                                                           \
-    {"backup-key", 0, CLI_STRING, NULL, "PEM private key that decrypts an encrypted backup"},         \
+    {"backup-key", 0, CLI_STRING, NULL, "PEM private key that decrypts an encrypted backup", .is_cairn_only = true}, \
     {"backup-auth-key-file", 0, CLI_STRING, NULL,                                                  \
-     "comma-separated authentication key files (default: CAIRN_BACKUP_AUTH_KEY_FILE, or the key of this machine's member)"}, \
-    {"pki-dir", 0, CLI_STRING, NULL, "directory with the authentication key backup-auth.key"},     \
-    {"allow-unauthenticated", 0, CLI_BOOL, NULL, "accept objects without checking their HMAC"},    \
-    {"allow-plaintext", 0, CLI_BOOL, NULL, "with --backup-key, accept plaintext objects too"}
+     "comma-separated authentication key files (default: CAIRN_BACKUP_AUTH_KEY_FILE, or the key of this machine's member)", .is_cairn_only = true}, \
+    {"pki-dir", 0, CLI_STRING, NULL, "directory with the authentication key backup-auth.key", .is_cairn_only = true}, \
+    {"allow-unauthenticated", 0, CLI_BOOL, NULL, "accept objects without checking their HMAC", .is_cairn_only = true}, \
+    {"allow-plaintext", 0, CLI_BOOL, NULL, "with --backup-key, accept plaintext objects too", .is_cairn_only = true}
 /* clang-format on */
 
 #define BACKUP_CMD_TIMELINE_FLAG                                                                   \
     {                                                                                              \
         "timeline", 0, CLI_UINT32, NULL,                                                           \
             "timeline number, as listed by `backup ls`; omit it to select one automatically",      \
-            .old_name = "life"                                                                     \
+            .old_name = "life", .is_cairn_only = true                                              \
     }
 #define BACKUP_CMD_TO_HELP                                                                         \
     "recovery target: latest, a revision, a time such as 2026-12-19T22:44:03Z, or a relative "     \
@@ -44,6 +44,7 @@ struct backup_cmd {
     struct cli_ctx *ctx;
     struct buf *out;
     struct buf *error;
+    const char *url; /* with its parameters */
     struct backup_fetch fetch;
     struct backup_timeline_info *timelines;
     size_t timeline_count;
@@ -54,6 +55,8 @@ struct backup_cmd {
     uint64_t progress_log_ms;
 };
 
+/* Returns --source, or NULL if it was not given. A URL there replaces the argument. */
+const char *backup_cmd_source(struct cli_ctx *ctx);
 /* Returns true if CAIRN_BACKUP_TO or ETCD_BACKUP_TO names a repository. */
 bool backup_cmd_has_url_variable(void);
 /* Returns true if a flag or variable names the authentication key or a PKI directory. Otherwise the

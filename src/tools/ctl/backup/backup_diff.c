@@ -73,7 +73,7 @@ static int on_version(void *arg, const struct backup_key_version *v)
 /* The remaining values were written before the change log began, so only a base backup has them. */
 static int old_values_read(struct change_list *l, struct backup_cmd *b)
 {
-    struct ctl_recovery_point point;
+    struct source point;
     int err =
         ctl_recovery_point_open_at(&point, b, "", l->items[l->count - 1].version.rev.main - 1);
     while (err == 0 && l->printed < l->count) {
@@ -90,7 +90,7 @@ static int old_values_read(struct change_list *l, struct backup_cmd *b)
         mvcc_offline_release(&r);
         complete_changes_print(l);
     }
-    ctl_recovery_point_deinit(&point);
+    source_close(&point);
     return err;
 }
 

@@ -75,7 +75,8 @@ int ctl_backup_prepare(struct ctl *c, size_t url_index)
     if (rc == 0 && !backup_cmd_has_auth_key_setting(c->cli)) {
         rc = ctl_apply_config_backup_key(c);
     }
-    if (rc != 0 || c->cli->arg_count != url_index || backup_cmd_has_url_variable()) {
+    if (rc != 0 || c->cli->arg_count != url_index || backup_cmd_has_url_variable() ||
+        backup_cmd_source(c->cli) != NULL) {
         return rc;
     }
     rc = ctl_connect(c, &client);

@@ -9,6 +9,8 @@
     "@ undelete --namespace prod\n"                                                                \
     "# Restore it\n"                                                                               \
     "@ undelete --namespace prod --apply\n"                                                        \
+    "# Without a continuous backup, use a snapshot from before or just after the deletion\n"       \
+    "@ undelete --source snapshot.db --namespace prod\n"                                           \
     "# Undo `del /registry/secrets/ --prefix`\n"                                                   \
     "@ undelete --before-delete /registry/secrets/ --apply\n"                                      \
     "# Restore the missing and changed keys of a prefix to their state of 10 minutes ago\n"        \
@@ -109,7 +111,7 @@ const struct cli_cmd ctl_backup_commands[] = {
      .subs = backup_cmds,
      .is_cairn_only = true},
     {.use = "undelete [URL] {--namespace name | --before-delete key | --to target}",
-     .brief = "Restore a deleted Kubernetes namespace or other keys from the backup",
+     .brief = "Restore a deleted Kubernetes namespace or other keys from a snapshot or backup",
      .detail =
          "Compares the selected keys with a recovery point and lists those that are missing\n"
          "or different. With --apply, restores the missing keys with ordinary transactions.\n"

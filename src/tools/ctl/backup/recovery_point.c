@@ -18,43 +18,6 @@ enum { FOUND = 1 };
 /* Deletions under a prefix that are at most this far apart may belong to the same mistake. */
 enum { SERIES_GAP_S = 60 };
 
-static void file_close(struct ctl_recovery_point *s)
-{
-    if (s->reader != NULL) {
-        mvcc_offline_close(s->reader);
-        s->reader = NULL;
-    }
-    if (s->tx != NULL) {
-        bolt_close_readonly(s->tx);
-        s->tx = NULL;
-    }
-}
-
-void ctl_recovery_point_deinit(struct ctl_recovery_point *s)
-{
-    file_close(s);
-    tmpdir_close(&s->dir);
-    mem_free(s->file);
-    s->file = NULL;
-}
-
-static int file_open(struct ctl_recovery_point *s, struct backup_cmd *b)
-{
-    struct buf cause = BUF_INIT;
-    int err = bolt_open_readonly(b->env->disk, s->file, &cause, &s->tx);
-    if (err != 0) {
-        s->tx = NULL;
-    } else {
-        err = mvcc_offline_open(s->tx, &s->reader);
-        s->reader = err == 0 ? s->reader : NULL;
-    }
-    if (err != 0) {
-        buf_printf(b->error, "cannot read the restored database: %s", error_cstr(&cause, err));
-        buf_deinit(&cause);
-    }
-    return err;
-}
-
 /* ---- --before-delete KEY ---- */
 
 static int on_version(void *arg, const struct backup_key_version *v)
@@ -94,7 +57,7 @@ static int fail_not_deleted(struct backup_cmd *b, struct backup_key_query query)
     return ERR_NOT_FOUND;
 }
 
-static int find_deletion(struct ctl_recovery_point *s, struct backup_cmd *b, struct slice key)
+static int find_deletion(struct source *s, struct backup_cmd *b, struct slice key)
 {
     struct backup_key_version v;
     char time[BACKUP_RFC3339_BYTES];
@@ -113,19 +76,16 @@ static int find_deletion(struct ctl_recovery_point *s, struct backup_cmd *b, str
     return err;
 }
 
-/* Steps back through the key's versions. Returns ERR_AGAIN if it needs an older revision than this
- * file has. */
-static int find_version_before_deletion(struct ctl_recovery_point *s, struct backup_cmd *b,
-                                        struct slice key)
+int ctl_recovery_point_before_terminating(struct source *s, struct slice key, struct buf *error)
 {
     while (s->revision >= mvcc_offline_compact_rev(s->reader)) {
         struct mvcc_offline_record r;
         int err = mvcc_offline_get(s->reader, key, s->revision, &r);
         if (err != 0) {
-            gocompat_quote(b->error, key);
-            buf_printf(b->error, err == ERR_NOT_FOUND ? " is already terminating in every version "
-                                                        "that the backup contains. Use --to instead"
-                                                      : ": cannot read the restored database");
+            gocompat_quote(error, key);
+            buf_printf(error, err == ERR_NOT_FOUND ? " is already terminating in every version "
+                                                     "that the source contains. Use --to instead"
+                                                   : ": cannot read the restored database");
             return err;
         }
         enum kube_state state = kube_state_of(r.kv.value);
@@ -133,10 +93,11 @@ static int find_version_before_deletion(struct ctl_recovery_point *s, struct bac
         mvcc_offline_release(&r);
         if (state >= KUBE_ENCRYPTED) {
             buf_append_cstr(
-                b->error,
+                error,
                 "cannot determine when the deletion began, because Kubernetes encrypts the values "
                 "or stores them as CBOR. "
-                "Find an earlier revision with `cairnctl backup log` and pass it to --to");
+                "Find an earlier revision with `cairnctl backup log` or `get --rev`, and pass it "
+                "to --to");
             return ERR_UNSUPPORTED;
         }
         if (state != KUBE_TERMINATING) {
@@ -147,7 +108,7 @@ static int find_version_before_deletion(struct ctl_recovery_point *s, struct bac
     return ERR_AGAIN;
 }
 
-static int open_revision(struct ctl_recovery_point *s, struct backup_cmd *b)
+static int open_revision(struct source *s, struct backup_cmd *b)
 {
     struct backup_point point;
     const struct backup_target t = {.kind = BACKUP_TO_REVISION, .at = s->revision};
@@ -156,22 +117,22 @@ static int open_revision(struct ctl_recovery_point *s, struct backup_cmd *b)
     if (err != 0) {
         return err;
     }
-    return file_open(s, b);
+    return source_reader_open(s, b->env->disk, "the backup", b->error);
 }
 
-static int open_before_delete(struct ctl_recovery_point *s, struct backup_cmd *b, struct slice key)
+static int open_before_delete(struct source *s, struct backup_cmd *b, struct slice key)
 {
     int err = find_deletion(s, b, key);
     b->fetch.has_history = true;
     while (err == 0) {
         err = open_revision(s, b);
         if (err == 0) {
-            err = find_version_before_deletion(s, b, key);
+            err = ctl_recovery_point_before_terminating(s, key, b->error);
         }
         if (err != ERR_AGAIN) {
             return err;
         }
-        file_close(s);
+        source_reader_close(s);
         err = b->env->disk->ops->unlink(b->env->disk, s->file);
     }
     return err;
@@ -235,7 +196,7 @@ static int fail_series(struct backup_cmd *b, const struct series *d)
     return ERR_INVALID;
 }
 
-static int open_before_prefix_delete(struct ctl_recovery_point *s, struct backup_cmd *b,
+static int open_before_prefix_delete(struct source *s, struct backup_cmd *b,
                                      struct backup_key_query query)
 {
     struct series d = {.query = query};
@@ -259,16 +220,16 @@ static int open_before_prefix_delete(struct ctl_recovery_point *s, struct backup
     return open_revision(s, b);
 }
 
-static int directory_open(struct ctl_recovery_point *s, struct backup_cmd *b, const char *dir)
+static int directory_open(struct source *s, struct backup_cmd *b, const char *dir)
 {
-    *s = (struct ctl_recovery_point){0};
+    *s = (struct source){.verification = "checksums verified"};
     int err = tmpdir_open(&s->dir, b->env, dir, b->error);
     s->file = err == 0 ? tmpdir_path(&s->dir, "point.db") : NULL;
     b->fetch.overrides.no_auth = true; /* only keys are read, so unknown users do not matter */
     return err;
 }
 
-int ctl_recovery_point_open_at(struct ctl_recovery_point *s, struct backup_cmd *b, const char *dir,
+int ctl_recovery_point_open_at(struct source *s, struct backup_cmd *b, const char *dir,
                                int64_t revision)
 {
     int err = directory_open(s, b, dir);
@@ -279,7 +240,7 @@ int ctl_recovery_point_open_at(struct ctl_recovery_point *s, struct backup_cmd *
     return open_revision(s, b);
 }
 
-int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b, const char *dir,
+int ctl_recovery_point_open(struct source *s, struct backup_cmd *b, const char *dir,
                             struct backup_key_query deleted)
 {
     struct backup_point point;
@@ -296,5 +257,5 @@ int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b, 
     if (err != 0) {
         return err;
     }
-    return file_open(s, b);
+    return source_reader_open(s, b->env->disk, "the backup", b->error);
 }

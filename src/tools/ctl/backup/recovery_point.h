@@ -20,29 +20,21 @@
 #define CTL_BACKUP_RECOVERY_POINT_H
 
 #include "ctl/backup/backup_cmd.h"
-#include "utl/tmpdir.h"
-#include "mvcc/offline_reader.h"
-
-struct ctl_recovery_point {
-    int64_t revision;
-    struct mvcc_offline_reader *reader;
-    /* Private. */
-    struct tmpdir dir;
-    char *file;
-    struct bolt_tx *tx;
-};
+#include "utl/source.h"
 
 /* Restores and opens the point, using the temporary directory `dir`. `b` must be open, and its
  * event loop is run. An empty `deleted.key` selects the point of --to. On failure, returns ERR_* with
  * the text in the error buffer of `b`. With a key, ERR_NOT_FOUND can mean that the log has no deletion,
  * ERR_UNSUPPORTED means that Kubernetes encrypts its value, and ERR_INVALID that a prefix has
- * several deletions to choose from. */
-MUST_USE int ctl_recovery_point_open(struct ctl_recovery_point *s, struct backup_cmd *b,
-                                     const char *dir, struct backup_key_query deleted);
+ * several deletions to choose from. Call source_close in any case. */
+MUST_USE int ctl_recovery_point_open(struct source *s, struct backup_cmd *b, const char *dir,
+                                     struct backup_key_query deleted);
 /* Like ctl_recovery_point_open, for a revision of the timeline that `b` has chosen. */
-MUST_USE int ctl_recovery_point_open_at(struct ctl_recovery_point *s, struct backup_cmd *b,
-                                        const char *dir, int64_t revision);
-/* Closes the file and removes the directory. Also required after a failure. */
-void ctl_recovery_point_deinit(struct ctl_recovery_point *s);
+MUST_USE int ctl_recovery_point_open_at(struct source *s, struct backup_cmd *b, const char *dir,
+                                        int64_t revision);
+/* Lowers s->revision until Kubernetes had not begun to delete `key`. Returns ERR_AGAIN, without a text,
+ * if that revision is compacted in `s`. */
+MUST_USE int ctl_recovery_point_before_terminating(struct source *s, struct slice key,
+                                                   struct buf *error);
 
 #endif

@@ -23,6 +23,7 @@
 #include "ctl/backup/commands.h"
 #include "cli/print_text.h"
 #include "kube/object.h"
+#include "ctl/backup/source_flag.h"
 
 enum { PAGE_KEYS = 256, OUT_BYTES = 64 << 10, UPLOAD_WAIT_MS = 10000, PROGRESS_MS = 5000 };
 
@@ -41,6 +42,7 @@ const struct cli_flag ctl_undelete_flags[] = {
     {"namespace", 'n', CLI_STRING, NULL,
      "restore this Kubernetes namespace and its objects, as they were before its deletion began or "
      "at --to"},
+    {"source", 0, CLI_STRING, NULL, CTL_SOURCE_HELP "; by default, the cluster's backup"},
     {"list", 0, CLI_BOOL, NULL, "with --namespace, list every key before the summary"},
     {"to", 0, CLI_STRING, NULL, BACKUP_CMD_TO_HELP},
     {"before-delete", 0, CLI_STRING, NULL,
@@ -68,7 +70,7 @@ const struct cli_flag ctl_undelete_flags[] = {
 struct undo {
     struct ctl *c;
     struct ctl_runtime run;
-    struct ctl_recovery_point old;
+    struct source old;
     struct ctl_range_pager current;
     const struct wire_kv *next;      /* next key of `current` */
     struct slice range;              /* common prefix of all selected keys */
@@ -82,6 +84,7 @@ struct undo {
     uint64_t cluster_timeline_id; /* that the cluster writes; 0: unknown */
     uint64_t source_timeline_id;  /* 0: unknown */
     bool is_own_timeline;         /* the cluster's timeline is the source's, or descends from it */
+    const char *source_flags;     /* with which `get` reads `old`; the revision follows */
     size_t done;
     size_t conflicts; /* steps skipped because of a concurrent write */
 };
@@ -186,10 +189,10 @@ static void show(struct undo *u)
     struct ctl *c = u->c;
     const struct undo_plan *p = &u->plan;
     buf_printf(&c->out,
-               "comparing revision %" PRId64 " of the backup with revision %" PRId64
+               "comparing revision %" PRId64 " of the source with revision %" PRId64
                " of the cluster\n",
                u->old.revision, u->current.revision);
-    if (u->ns.len > 0 && u->deleted.key.len > 0) {
+    if (u->ns.len > 0 && u->deleted.key.len > 0 && !ctl_source_is_local(c)) {
         buf_printf(&c->out, "for an earlier deletion, see `cairnctl backup log %s` and add --to\n",
                    ctl_cstr(c, u->key));
     }
@@ -210,9 +213,9 @@ static void show(struct undo *u)
     if (u->kube.hazards > 0) {
         buf_printf(&c->out,
                    "%zu skipped because writing them could harm the cluster. For the old contents "
-                   "as YAML, run `cairnctl backup serve --to %" PRId64
-                   "`, and `cairnctl get KEY --decode` with its endpoint\n",
-                   u->kube.hazards, u->old.revision);
+                   "as YAML, run:\n"
+                   "  cairnctl get %s %" PRId64 " --decode KEY\n",
+                   u->kube.hazards, u->source_flags, u->old.revision);
     }
     size_t revertible = p->count - undo_plan_writes(p) - u->kube.hazards;
     if (revertible > 0) {
@@ -649,8 +652,21 @@ static int backup_open(struct undo *u, struct backup_cmd *b, int64_t revision)
     err = ctl_recovery_point_open(&u->old, b, ctl_cstr(c, cli_text(c->cli, "dir")), u->deleted);
     if (err == 0) {
         timelines_compare(u, b);
+        u->source_flags = ctl_format(c, "--source '%s' --timeline %" PRIu32 " --to", b->url,
+                                     b->timelines[b->chosen].timeline.number);
     }
     return err;
+}
+
+static int snapshot_open(struct undo *u)
+{
+    struct key_state live = {0};
+    u->source_flags = ctl_format(u->c, "--source '%s' --rev", backup_cmd_source(u->c->cli));
+    int rc = u->key.len > 0 ? key_read(u, u->key, &live) : 0;
+    if (rc != 0) {
+        return rc;
+    }
+    return ctl_source_open_before(u->c, &u->old, u->deleted, live.create_rev);
 }
 
 static int undo_run(struct undo *u)
@@ -658,7 +674,11 @@ static int undo_run(struct undo *u)
     struct ctl *c = u->c;
     struct backup_cmd b = {.env = c->env, .ctx = c->cli, .out = &c->out, .error = &c->fail.text};
     struct client *client;
-    if (c->cli->arg_count > 1) {
+    if (c->cli->arg_count == 1 && !slice_contains_cstr(c->cli->args[0], "://")) {
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
+                        "the argument must be the URL of a backup. Pass a snapshot with --source");
+    }
+    if (c->cli->arg_count + cli_is_changed(c->cli, "source") > 1) {
         return cli_fail(&c->fail, CLI_RC_BAD_ARGS,
                         "too many arguments: the only argument is the repository URL");
     }
@@ -674,12 +694,13 @@ static int undo_run(struct undo *u)
     int64_t revision = 0;
     rc = cluster_check(u, &revision);
     if (rc == 0) {
-        rc = backup_cmd_close(&b, backup_open(u, &b, revision));
+        rc = ctl_source_is_local(c) ? snapshot_open(u)
+                                    : backup_cmd_close(&b, backup_open(u, &b, revision));
     }
     if (rc == 0) {
         rc = compare_and_apply(u);
     }
-    ctl_recovery_point_deinit(&u->old);
+    source_close(&u->old);
     ctl_runtime_deinit(&u->run);
     client_destroy(client);
     undo_plan_deinit(&u->plan);

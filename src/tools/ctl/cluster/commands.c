@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/cluster/commands.h"
+#include "ctl/backup/source_flag.h"
 
 static const struct cli_flag upgrade_flags[] = {
     {"to", 0, CLI_STRING, "3.7", "cluster version to upgrade to", .choices = "3.6 3.7"},
@@ -60,6 +61,7 @@ const struct cli_cmd ctl_cluster_commands[] = {
                 "  @ top --sort=out -w json | jq '.clients[0]'",
      .group = "cluster",
      .flags = top_flags,
+     .persistent = ctl_source_flags,
      .run = ctl_run_top,
      .is_cairn_only = true},
     {.use = "upgrade <subcommand>",

@@ -320,6 +320,15 @@ static void print_slow(const struct top *t, unsigned columns, size_t max, struct
     }
 }
 
+void top_print_sizes(const Cairnpb__TopResponse *sample, unsigned columns, size_t rows,
+                     struct buf *out)
+{
+    print_sizes(sample->sizes, sample->n_sizes, "LARGEST PREFIXES", columns, rows, out);
+    print_sizes(sample->namespaces, sample->n_namespaces,
+                "LARGEST NAMESPACES, IN THE 16 LARGEST RESOURCES", columns, rows, out);
+    print_sizes(sample->keys, sample->n_keys, "LARGEST KEYS", columns, rows, out);
+}
+
 void top_print(const struct top *t, unsigned columns, size_t rows, struct buf *out)
 {
     if (columns < TOP_COLUMNS_MIN) {
@@ -335,10 +344,7 @@ void top_print(const struct top *t, unsigned columns, size_t rows, struct buf *o
     print_rows(&t->clients, "CLIENT", columns, rows, out);
     print_rows(&t->prefixes, "PREFIX", columns, rows, out);
     if (t->sizes != NULL) {
-        print_sizes(t->sizes->sizes, t->sizes->n_sizes, "LARGEST PREFIXES", columns, rows, out);
-        print_sizes(t->sizes->namespaces, t->sizes->n_namespaces,
-                    "LARGEST NAMESPACES, IN THE 16 LARGEST RESOURCES", columns, rows, out);
-        print_sizes(t->sizes->keys, t->sizes->n_keys, "LARGEST KEYS", columns, rows, out);
+        top_print_sizes(t->sizes, columns, rows, out);
     }
     print_slow(t, columns, rows, out);
 }

@@ -78,5 +78,8 @@ void top_sort(struct top *t, enum top_order order);
 void top_print(const struct top *t, unsigned columns, size_t rows, struct buf *out);
 /* Appends all rows as one line of JSON. */
 void top_print_json(const struct top *t, struct buf *out);
+/* Appends only the tables of the largest prefixes, namespaces and keys. */
+void top_print_sizes(const Cairnpb__TopResponse *sample, unsigned columns, size_t rows,
+                     struct buf *out);
 
 #endif

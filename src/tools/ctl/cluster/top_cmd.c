@@ -10,6 +10,7 @@
 #include "ctl/cluster/top.h"
 #include "os/os.h"
 #include "ctl/cluster/commands.h"
+#include "ctl/backup/source_flag.h"
 
 enum {
     INTERVAL_MS_MIN = 100,
@@ -153,6 +154,45 @@ static int connect_all(struct poller *w, const struct slice *endpoints, size_t c
     return rc;
 }
 
+/* Returns the rows in the CLI's arena. */
+static Cairnpb__TopSize **largest_of(struct ctl *c, const struct source *s, enum mvcc_grouping by,
+                                     size_t *out_count)
+{
+    struct mvcc_usage largest[MVCC_LARGEST_MAX];
+    struct buf names = BUF_INIT;
+    Cairnpb__TopSize **rows =
+        arena_alloc(&c->cli->arena, MVCC_LARGEST_MAX * sizeof(Cairnpb__TopSize *));
+    *out_count = mvcc_largest(mvcc_offline_store(s->reader), by, &names, largest, MVCC_LARGEST_MAX);
+    for (size_t i = 0; i < *out_count; i++) {
+        const struct mvcc_usage *u = &largest[i];
+        rows[i] = arena_alloc(&c->cli->arena, sizeof(*rows[i]));
+        *rows[i] = (Cairnpb__TopSize){.prefix = {u->name.len, (uint8_t *)ctl_cstr(c, u->name)},
+                                      .keys = u->keys,
+                                      .bytes = u->bytes,
+                                      .stored_bytes = u->stored_bytes};
+    }
+    buf_deinit(&names);
+    return rows;
+}
+
+static int source_show(struct ctl *c, const struct source *s)
+{
+    Cairnpb__TopResponse sizes = CAIRNPB__TOP_RESPONSE__INIT;
+    const struct top t = {.sizes = &sizes};
+    sizes.sizes = largest_of(c, s, MVCC_BY_PREFIX, &sizes.n_sizes);
+    sizes.namespaces = largest_of(c, s, MVCC_BY_NAMESPACE, &sizes.n_namespaces);
+    sizes.keys = largest_of(c, s, MVCC_BY_KEY, &sizes.n_keys);
+    if (c->printer.format == PRINT_JSON) {
+        top_print_json(&t, &c->out);
+        return 0;
+    }
+    if (c->printer.format != PRINT_SIMPLE) {
+        return ctl_print_status(c, ERR_UNSUPPORTED);
+    }
+    top_print_sizes(&sizes, PIPE_COLUMNS, (size_t)cli_number(c->cli, "rows"), &c->out);
+    return 0;
+}
+
 static int check_flags(struct ctl *c, enum top_order *out_order)
 {
     int rc = ctl_require_args(c, 0, "top command accepts no arguments");
@@ -176,6 +216,16 @@ int ctl_run_top(struct cli_ctx *ctx)
     size_t count;
     int rc = check_flags(c, &w.order);
     if (rc != 0) {
+        return rc;
+    }
+    struct source source = {0};
+    rc = ctl_source_open(c, &source);
+    bool has_source = source.reader != NULL;
+    if (rc == 0 && has_source) {
+        rc = source_show(c, &source);
+    }
+    source_close(&source);
+    if (rc != 0 || has_source) {
         return rc;
     }
     rc = ctl_endpoints(c, &endpoints, &count);

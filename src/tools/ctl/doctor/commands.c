@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "ctl/doctor/commands.h"
+#include "ctl/backup/source_flag.h"
 
 static const struct cli_flag doctor_flags[] = {
     {"bundle", 0, CLI_STRING, NULL, "also write an archive for a bug report to FILE.tar.gz"},
@@ -40,6 +41,7 @@ const struct cli_cmd ctl_doctor_commands[] = {
      .example = "  @ console",
      .group = "cluster",
      .flags = console_flags,
+     .persistent = ctl_source_flags,
      .run = ctl_run_console,
      .is_cairn_only = true},
     {.use = NULL},

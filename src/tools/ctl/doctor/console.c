@@ -26,6 +26,7 @@
 #include "httpapi/json_out.h"
 #include "net/server.h"
 #include "ctl/doctor/commands.h"
+#include "ctl/backup/source_flag.h"
 
 enum { TOKEN_BYTES = 16, POLL_MS = 100 };
 
@@ -37,6 +38,8 @@ struct console {
     struct client *client; /* to `member_id`; NULL until a member has responded */
     uint64_t member_id;
     struct list calls, reports; /* of struct request */
+    struct source source;       /* if it is open, no member is contacted */
+    const char *description;    /* of the source, or "" */
     bool writes;
 };
 
@@ -145,6 +148,53 @@ static bool is_read(const struct json_route *route, struct slice message)
     return reads;
 }
 
+/* `message` has passed is_read. The page's Txns only combine ranges. */
+static int source_txn(struct console *s, struct slice message, struct buf *out)
+{
+    enum { TXN_RESPONSES = 3, RESPONSE_RANGE = 1 };
+    struct wire_txn_req txn;
+    struct arena arena;
+    struct buf range = BUF_INIT, op = BUF_INIT;
+    arena_init(&arena, 0);
+    int err = wire_txn_req_decode(message, &arena, &txn);
+    if (err == 0 && txn.compare_count > 0) {
+        err = ERR_UNSUPPORTED;
+    }
+    for (size_t i = 0; err == 0 && i < txn.success_count; i++) {
+        buf_clear(&range);
+        buf_clear(&op);
+        err = mvcc_offline_range(s->source.reader, &txn.success[i].range, &range);
+        wire_append_message(&op, RESPONSE_RANGE, buf_slice(&range));
+        wire_append_message(out, TXN_RESPONSES, buf_slice(&op));
+    }
+    buf_deinit(&range);
+    buf_deinit(&op);
+    arena_deinit(&arena);
+    return err;
+}
+
+static void source_respond(struct console *s, struct net_http_req *req,
+                           const struct json_route *route, struct slice message)
+{
+    struct buf response = BUF_INIT, json = BUF_INIT;
+    struct wire_range_req range;
+    int err = ERR_UNSUPPORTED;
+    if (route->request == JSON_MSG_TXN_REQUEST) {
+        err = source_txn(s, message, &response);
+    } else if (route->request == JSON_MSG_RANGE_REQUEST &&
+               wire_range_req_decode(message, &range) == 0) {
+        err = mvcc_offline_range(s->source.reader, &range, &response);
+    }
+    if (err == 0) {
+        message_append(&json, route->response, buf_slice(&response));
+        console_respond(req, 200, JSON, buf_slice(&json));
+    } else {
+        error_respond(req, 400, GRPC_FAILED_PRECONDITION, slice_cstr(err_text(err)));
+    }
+    buf_deinit(&response);
+    buf_deinit(&json);
+}
+
 static void relay(struct console *s, struct net_http_req *req, const struct json_route *route)
 {
     struct buf message = BUF_INIT, error = BUF_INIT;
@@ -157,6 +207,8 @@ static void relay(struct console *s, struct net_http_req *req, const struct json
     } else if (!reads && !(s->writes && route->request == JSON_MSG_TXN_REQUEST)) {
         error_respond(req, 403, GRPC_PERMISSION_DENIED,
                       SLICE_LIT("the console only reads; with --write, it also edits keys"));
+    } else if (s->source.reader != NULL) {
+        source_respond(s, req, route, buf_slice(&message));
     } else if (s->client == NULL) {
         error_respond(req, 502, GRPC_UNAVAILABLE,
                       SLICE_LIT("no member responds; see the overview"));
@@ -237,12 +289,12 @@ static void on_request(void *arg, struct net_http_req *req)
     const struct json_route *route = json_route_find(path);
     if (route != NULL) {
         relay(s, req, route);
-    } else if (slice_equal_cstr(path, "/console/report")) {
+    } else if (slice_equal_cstr(path, "/console/report") && s->source.reader == NULL) {
         (void)request_add(&s->reports, req);
     } else if (slice_equal_cstr(path, "/console/decode")) {
         decode_respond(req);
     } else {
-        console_respond_asset(req, path, s->writes);
+        console_respond_asset(req, path, s->writes, s->description);
     }
 }
 
@@ -395,10 +447,31 @@ static int serve(struct console *s, struct net_server *server)
     }
 }
 
+static int data_open(struct console *s)
+{
+    struct ctl *c = s->c;
+    if (s->writes && cli_is_changed(c->cli, "source")) {
+        return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "a source is read-only. Omit --write");
+    }
+    int rc = ctl_source_open(c, &s->source);
+    if (rc != 0) {
+        return rc;
+    }
+    if (s->source.reader != NULL) {
+        s->description = ctl_source_describe(c, &s->source);
+        return 0;
+    }
+    rc = ctl_load_settings(c);
+    if (rc != 0) {
+        return rc;
+    }
+    return reports_respond(s);
+}
+
 int ctl_run_console(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
-    struct console s = {.c = c, .writes = cli_bool(ctx, "write")};
+    struct console s = {.c = c, .description = "", .writes = cli_bool(ctx, "write")};
     uint8_t token[TOKEN_BYTES];
     list_init(&s.calls);
     list_init(&s.reports);
@@ -406,12 +479,9 @@ int ctl_run_console(struct cli_ctx *ctx)
     if (rc != 0) {
         return rc;
     }
-    rc = ctl_load_settings(c);
+    rc = data_open(&s);
     if (rc != 0) {
-        return rc;
-    }
-    rc = reports_respond(&s);
-    if (rc != 0) {
+        source_close(&s.source);
         return rc;
     }
     c->env->rand->ops->fill(c->env->rand, token, sizeof(token));
@@ -423,6 +493,7 @@ int ctl_run_console(struct cli_ctx *ctx)
     if (s.client != NULL) {
         client_destroy(s.client);
     }
+    source_close(&s.source);
     buf_deinit(&s.prefix);
     return rc;
 }

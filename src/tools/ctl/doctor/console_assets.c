@@ -2,6 +2,7 @@
 #include "ctl/doctor/console_assets.h"
 
 #include "base/version.h"
+#include "base/json.h"
 
 struct asset {
     const char *name;
@@ -34,7 +35,8 @@ void console_respond(struct net_http_req *req, int status, const char *type, str
     net_http_respond(req, status, headers, ARRAY_LEN(headers), body);
 }
 
-void console_respond_asset(struct net_http_req *req, struct slice path, bool writes)
+void console_respond_asset(struct net_http_req *req, struct slice path, bool writes,
+                           const char *source)
 {
     const struct slice directory = SLICE_LIT("/console/");
     const struct asset *found = slice_equal_cstr(path, "/console") ? &assets[0] : NULL;
@@ -49,8 +51,10 @@ void console_respond_asset(struct net_http_req *req, struct slice path, bool wri
                          1, SLICE_NULL);
     } else if (slice_equal_cstr(path, "/console/about")) {
         struct buf body = BUF_INIT;
-        buf_printf(&body, "{\"version\":\"" VERSION_CAIRN "\",\"writes\":%s}",
+        buf_printf(&body, "{\"version\":\"" VERSION_CAIRN "\",\"writes\":%s,\"source\":",
                    writes ? "true" : "false");
+        json_put_go_string(&body, slice_cstr(source));
+        buf_append_byte(&body, '}');
         console_respond(req, 200, "application/json", buf_slice(&body));
         buf_deinit(&body);
     } else {

@@ -9,6 +9,7 @@
 #include "ctl/etcd/watch_req.h"
 #include "ctl/kv_req.h"
 #include "utl/utl.h"
+#include "ctl/backup/source_flag.h"
 
 /* A table-driven command (ctl/etcd/call.h). */
 #define CALL(name) .run = ctl_run_call, .user_data = &ctl_##name
@@ -445,6 +446,7 @@ const struct cli_cmd ctl_etcd_commands[] = {
                 "  @ get /app/config --rev=1000",
      .group = "kv",
      .flags = ctl_get_flags,
+     .persistent = ctl_source_flags,
      .run = ctl_run_get},
     {.use = "put [options] <key> <value> (<value> can also be given from stdin)",
      .brief = "Store a value under a key",

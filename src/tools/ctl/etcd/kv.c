@@ -12,6 +12,7 @@
 #include "os/os.h"
 #include "wire/response.h"
 #include "ctl/etcd/commands.h"
+#include "ctl/etcd/key_reader.h"
 
 enum { DEL_WAIT_MS = 2000 };
 
@@ -94,17 +95,6 @@ static int get_stream(struct ctl *c, struct client *client, struct slice body, s
     return 0;
 }
 
-static int get_once(struct ctl *c, struct client *client, struct slice body, struct buf *raw,
-                    struct wire_range_resp *out)
-{
-    int rc = ctl_rpc(c, client, "/etcdserverpb.KV/Range", CTL_RETRYABLE, body, raw);
-    if (rc != 0) {
-        return rc;
-    }
-    int err = wire_range_resp_decode(buf_slice(raw), &c->cli->arena, out);
-    return err == 0 ? 0 : ctl_bad_reply(c, err);
-}
-
 static int get_print(struct ctl *c, struct slice raw, const struct wire_range_resp *resp)
 {
     if (cli_bool(c->cli, "count-only") && c->printer.format != PRINT_FIELDS) {
@@ -136,31 +126,34 @@ int ctl_run_get(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
     struct wire_range_req req;
-    struct client *client;
+    struct key_reader reader = {.c = c};
     int rc = ctl_get_req(ctx, &req, &c->fail);
     if (rc != 0) {
         return rc;
     }
-    rc = ctl_connect(c, &client);
+    rc = key_reader_open(&reader);
     if (rc != 0) {
         return rc;
     }
+    bool decodes = !c->is_etcd_name && cli_bool(ctx, "decode");
     struct buf body = BUF_INIT;
     struct buf raw = BUF_INIT;
     struct parts parts = {.raw = BUF_INIT};
     struct wire_range_resp resp = {0};
     wire_range_req_encode(&body, &req);
-    rc = cli_bool(ctx, "stream") ? get_stream(c, client, buf_slice(&body), &parts, &raw, &resp)
-                                 : get_once(c, client, buf_slice(&body), &raw, &resp);
+    rc = cli_bool(ctx, "stream") && reader.client != NULL
+             ? get_stream(c, reader.client, buf_slice(&body), &parts, &raw, &resp)
+             : key_reader_range(&reader, &req, &raw, &resp);
     if (rc == 0) {
-        rc = !c->is_etcd_name && cli_bool(ctx, "decode")
-                 ? ctl_print_decoded(c, &resp, req.range_end.len > 0)
-                 : get_print(c, buf_slice(&raw), &resp);
+        rc = decodes ? ctl_print_decoded(c, &resp, req.range_end.len > 0)
+                     : get_print(c, buf_slice(&raw), &resp);
     }
-    if (rc == 0) {
+    if (rc == 0 && decodes && resp.count == 0) {
+        key_reader_suggest(&reader, &req);
+    } else if (rc == 0) {
         hint_if_empty(c, &req, &resp);
     }
-    client_destroy(client);
+    key_reader_close(&reader);
     buf_deinit(&body);
     buf_deinit(&raw);
     buf_deinit(&parts.raw);

@@ -1,0 +1,303 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "utl/source.h"
+
+#include "backup/datadir/snapshot_file.h"
+#include "base/error_text.h"
+#include "base/log.h"
+#include "bolt/whole_file.h"
+#include "env/data_dir.h"
+#include "os/os.h"
+#include "schema/compat_pin.h"
+
+enum { PROGRESS_MS = 2000, FILE_MODE = 0600 };
+
+/* ---- the database ---- */
+
+int source_reader_open(struct source *s, struct env_disk *disk, const char *name, struct buf *error)
+{
+    struct buf cause = BUF_INIT;
+    enum compat_version version;
+    int err = bolt_open_readonly(disk, s->file, &cause, &s->tx);
+    if (err == 0) {
+        err = mvcc_offline_open(s->tx, &s->reader);
+    }
+    if (err == ERR_LOCKED) {
+        buf_printf(error, "%s belongs to a running member. Use `cairnctl snapshot save` first",
+                   name);
+    } else if (err != 0) {
+        buf_printf(error, "%s holds no intact database of etcd or Cairn: %s. Use another source",
+                   name, error_cstr(&cause, err));
+    } else if (compat_detect((struct semver){0}, compat_db_version_read(disk, s->file).version,
+                             &version) == 0) {
+        mvcc_offline_set_compat(s->reader, compat_fixed(version));
+    }
+    buf_deinit(&cause);
+    return err;
+}
+
+void source_reader_close(struct source *s)
+{
+    if (s->reader != NULL) {
+        mvcc_offline_close(s->reader);
+        s->reader = NULL;
+    }
+    if (s->tx != NULL) {
+        bolt_close_readonly(s->tx);
+        s->tx = NULL;
+    }
+}
+
+static int open_without_checksum(struct source *s, struct env_disk *disk, const char *name,
+                                 struct buf *error)
+{
+    s->verification = "no checksum, so changed or lost data can go unnoticed";
+    int err = source_reader_open(s, disk, name, error);
+    if (err != 0) {
+        return err;
+    }
+    err = bolt_check(s->tx, NULL, NULL);
+    return err == 0
+               ? 0
+               : error_append(error, err, "%s has a corrupt structure. Use another source", name);
+}
+
+struct checksum_job {
+    struct env_job job;
+    struct env *env;
+    struct env_file *file;
+    const char *name;
+    struct buf error;
+    int err;
+};
+
+static void checksum_run(struct env_job *job)
+{
+    struct checksum_job *j = container_of(job, struct checksum_job, job);
+    j->err = snapshot_file_verify(j->file, j->name, &j->error);
+}
+
+static void checksum_done(struct env_job *job)
+{
+    os_loop_stop(container_of(job, struct checksum_job, job)->env);
+}
+
+/* Another thread verifies the file while this one builds the index. The tools' own env has none. */
+static int open_with_checksum(struct source *s, struct env_file *file, struct env_disk *disk,
+                              const char *name, struct buf *error)
+{
+    struct checksum_job j = {
+        .job = {.run = checksum_run, .done = checksum_done}, .file = file, .name = name};
+    size_t error_len = error->len;
+    int err = os_env_create(NULL, &j.env);
+    if (err != 0) {
+        return error_append(error, err, "cannot start a thread: %s", err_text(err));
+    }
+    j.env->exec->ops->submit(j.env->exec, ENV_THREAD_WORKER, &j.job);
+    err = source_reader_open(s, disk, name, error);
+    os_loop_run(j.env);
+    os_env_destroy(j.env);
+    if (j.err != 0) { /* the cause of any other error */
+        error->len = error_len;
+        err = error_append(error, j.err, "%s", buf_cstr(&j.error));
+    }
+    buf_deinit(&j.error);
+    s->verification = "checksum verified";
+    return err;
+}
+
+/* ---- files ---- */
+
+static int fail_system(const char *verb, const char *path, int err, struct buf *error)
+{
+    buf_printf(error, "cannot %s %s: ", verb, path);
+    os_append_errno(error);
+    return err;
+}
+
+static int plain_open(struct source *s, struct env_file *file, struct env_disk *disk,
+                      const char *name, struct buf *error)
+{
+    bool has_checksum;
+    int err = snapshot_file_inspect(file, name, &has_checksum, error);
+    if (err != 0) {
+        return err;
+    }
+    return has_checksum ? open_with_checksum(s, file, disk, name, error)
+                        : open_without_checksum(s, disk, name, error);
+}
+
+static int decompress(struct env *env, struct env_file *from, const char *name, struct env_file *to,
+                      struct buf *error)
+{
+    struct snapshot_stream stream = {.name = name, .file = from};
+    struct buf chunk = BUF_INIT;
+    uint64_t offset = 0, logged_ms = env_mono_ms(env);
+    int err;
+    while ((err = snapshot_stream_read(&stream, &chunk, error)) == 0 && chunk.len > 0) {
+        const struct slice bytes = buf_slice(&chunk);
+        err = to->ops->write_at(to, &bytes, 1, offset);
+        if (err != 0) {
+            (void)fail_system("write the temporary copy of", name, err, error);
+            buf_append_cstr(error, ". Set TMPDIR to another directory");
+            break;
+        }
+        offset += chunk.len;
+        buf_clear(&chunk);
+        os_loop_run_for(env, 0); /* handles Ctrl-C */
+        if (env_mono_ms(env) - logged_ms >= PROGRESS_MS) {
+            logged_ms = env_mono_ms(env);
+            log_info("decompressing", LOG_U64("MiB", offset >> 20));
+        }
+    }
+    buf_deinit(&chunk);
+    snapshot_stream_deinit(&stream);
+    return err;
+}
+
+static int compressed_open(struct source *s, struct env *env, struct env_file *from,
+                           const char *name, struct buf *error)
+{
+    struct env_file *copy;
+    mem_free(s->file);
+    s->file = tmpdir_path(&s->dir, "snapshot.db");
+    int err = env->disk->ops->open(env->disk, s->file,
+                                   ENV_OPEN_READ | ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL,
+                                   FILE_MODE, &copy);
+    if (err != 0) {
+        return fail_system("create", s->file, err, error);
+    }
+    err = decompress(env, from, name, copy, error);
+    if (err == 0) {
+        err = plain_open(s, copy, env->disk, name, error);
+    }
+    copy->ops->close(copy);
+    return err;
+}
+
+static int file_open(struct source *s, struct env *env, const char *path, const char *tmp,
+                     struct buf *error)
+{
+    struct env_file *file;
+    size_t error_len = error->len;
+    int err = env->disk->ops->open(env->disk, path, ENV_OPEN_READ, 0, &file);
+    if (err != 0) {
+        return fail_system("open", path, err, error);
+    }
+    s->file = mem_strdup(path);
+    err = plain_open(s, file, env->disk, path, error);
+    if (err == ERR_UNSUPPORTED && s->tx == NULL) {
+        error->len = error_len;
+        err = tmpdir_open(&s->dir, env, tmp, error);
+        if (err == 0) {
+            err = compressed_open(s, env, file, path, error);
+        }
+    }
+    file->ops->close(file);
+    return err;
+}
+
+/* ---- directories ---- */
+
+struct progress {
+    struct env *env;
+    uint64_t logged_ms;
+};
+
+static void on_progress(void *arg, raft_index applied, raft_index last)
+{
+    struct progress *p = arg;
+    if (env_mono_ms(p->env) - p->logged_ms >= PROGRESS_MS) {
+        p->logged_ms = env_mono_ms(p->env);
+        log_level_set(LOG_INFO);
+        log_info("replaying the WAL", LOG_U64("index", applied), LOG_U64("last-index", last));
+        log_level_set(LOG_FATAL);
+    }
+}
+
+int utl_member_replay(struct env *env, const struct offline_member_dirs *from,
+                      const struct offline_member *member, const char *to,
+                      struct wal_replay_result *out, struct buf *error)
+{
+    struct buf cause = BUF_INIT;
+    struct progress progress = {env, env_mono_ms(env)};
+    const struct wal_replay_config conf = {
+        .env = env,
+        .data_dir = to,
+        .name = offline_member_name(member),
+        .wait = os_wait(env),
+        .on_progress = on_progress,
+        .arg = &progress,
+    };
+    int err = offline_member_copy(env, from, to, member->log_bytes, os_file_clone, error);
+    if (err != 0) {
+        return err;
+    }
+    log_level_set(LOG_FATAL); /* the temporary member's failure is in `cause` */
+    err = wal_replay_run(&conf, out, &cause);
+    log_level_set(LOG_INFO);
+    if (err != 0) {
+        buf_printf(error, "cannot replay the WAL on the temporary copy in %s: %s", to,
+                   error_cstr(&cause, err));
+    }
+    buf_deinit(&cause);
+    return err;
+}
+
+static int directory_open(struct source *s, struct env *env, const char *path, const char *tmp,
+                          struct buf *error)
+{
+    char *separate_wal = data_dir_path(path, DATA_DIR_SEPARATE_WAL);
+    const struct offline_member_dirs from = {
+        env->disk, path, env_exists(env->disk, separate_wal) ? separate_wal : ""};
+    struct offline_member member;
+    struct wal_replay_result replayed;
+    int err = offline_member_open(&from, &member, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = tmpdir_open(&s->dir, env, tmp, error);
+    if (err != 0) {
+        goto out;
+    }
+    err = utl_member_replay(env, &from, &member, s->dir.copy, &replayed, error);
+    if (err != 0) {
+        goto out;
+    }
+    s->file = data_dir_path(s->dir.copy, DATA_DIR_DB);
+    s->modified_s = member.last_write_ms / 1000;
+    err = open_without_checksum(s, env->disk, path, error);
+    if (member.may_lack_writes) {
+        s->verification = "no checksum, and the end of the WAL is damaged";
+    }
+out:
+    offline_member_close(&member);
+    mem_free(separate_wal);
+    return err;
+}
+
+int source_open(struct source *s, struct env *env, const char *path, const char *tmp,
+                struct buf *error)
+{
+    struct env_stat st;
+    int err = env->disk->ops->stat(env->disk, path, &st);
+    if (err != 0) {
+        return fail_system("open the source", path, err, error);
+    }
+    s->modified_s = st.mtime_ms / 1000;
+    err =
+        st.is_dir ? directory_open(s, env, path, tmp, error) : file_open(s, env, path, tmp, error);
+    if (err != 0) {
+        return err;
+    }
+    s->revision = mvcc_rev(mvcc_offline_store(s->reader));
+    tmpdir_close(&s->dir); /* the open file stays readable, and cannot outlive the process */
+    return 0;
+}
+
+void source_close(struct source *s)
+{
+    source_reader_close(s);
+    tmpdir_close(&s->dir);
+    mem_free(s->file);
+    s->file = NULL;
+}
