@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * Private structures of the simulated disk, shared by sim/disk*.c.
+ * Private structures of the simulated disk, shared by sim/world/disk*.c.
  *
  * Directory entries, changes and open files refer to inodes by number, so a clone needs no pointer
  * fix-ups. An inode lives while it has references (`refs`: current entries, durable entries and

@@ -67,8 +67,8 @@ static const struct cli_cmd root = {
 const struct cli_cmd *ctl_root(void)
 {
     const struct cli_cmd *const tables[] = {ctl_doctor_commands, ctl_cluster_commands,
-                                            ctl_backup_commands, ctl_machine_commands,
-                                            ctl_etcd_commands};
+                                            ctl_backup_commands, ctl_etcd_commands,
+                                            ctl_machine_commands};
     size_t count = 0;
     for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
         for (const struct cli_cmd *cmd = tables[i]; cmd->use != NULL; cmd++) {

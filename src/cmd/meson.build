@@ -1,5 +1,7 @@
 # Builds the programs, each with a symbolic link under etcd's name. Meson puts them in build/src/cmd, so build/bin links there.
-run_command('sh', '-c', '[ -L "$0" ] || { rm -rf "$0" && ln -s src/cmd "$0"; }', meson.project_build_root() / 'bin', check: true)
+# An older build directory has a real bin/. Ninja must forget those files, or it would clean them through the link.
+run_command('sh', '-c', 'cd "$0" && if [ ! -L bin ]; then rm -rf bin .ninja_log && ln -s src/cmd bin; fi', meson.project_build_root(),
+  check: true)
 
 cmd_dep = declare_dependency(include_directories: include_directories('..'))
 subdir('proxy')

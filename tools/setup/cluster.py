@@ -123,7 +123,7 @@ def main():
     port = port_in_use()
     if port is not None:
         sys.exit(f'127.0.0.1:{port} is in use: another cluster or etcd runs here (ss -ltnp shows it); stop it first')
-    subprocess.run([str(ROOT / 'tools' / 'certs.sh'), str(base / 'certs')], check=True)
+    subprocess.run([str(ROOT / 'tools/setup/certs.sh'), str(base / 'certs')], check=True)
     create_backup_directory()
     processes = []
     ended = []

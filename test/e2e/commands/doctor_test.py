@@ -103,7 +103,7 @@ def doctor(c, *args, members=None, awaits=(), absent=()):
 
 
 def test_every_finding_has_an_entry(t):
-    tables = ''.join((ROOT / f'src/tools/ctl/doctor_{name}.c').read_text() for name in ('checks', 'migration'))
+    tables = ''.join((ROOT / f'src/tools/ctl/doctor/doctor_{name}.c').read_text() for name in ('checks', 'migration'))
     checks = re.findall(r'\{"[\w-]+",\s+DOCTOR_\w+,\s+("\w+")?', tables)
     assert checks and all(checks), 'a check has no identifier'
     problems = re.findall(r'^PROBLEM\(\w+,\s+"([\w-]+)"', (ROOT / 'src/member/backup/uploader/problems.def').read_text(), re.M)

@@ -48,7 +48,7 @@ def run_until_success(r, block):
 
 
 def test_every_block_is_tested(t):
-    for path in (operations.ROOT / 'test').glob('*/*_test.py'):
+    for path in (operations.ROOT / 'test').rglob('*_test.py'):
         if re.search(r'^(import|from) operations\b', path.read_text(), re.M):
             runpy.run_path(str(path))  # registers its covers() and not_run()
     problems = operations.untested()

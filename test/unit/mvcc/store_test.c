@@ -97,6 +97,7 @@ static void test_cache_miss_has_no_effect(void **state)
     assert_int_equal(mvcc_apply_put(w.store, &put, &body), ERR_COLD);
     assert_int_equal(mvcc_rev(w.store), 2);
     assert_int_equal(body.len, 0);
+    buf_deinit(&body);
     mvcc_check(w.store);
     /* If no client waits for the response, the previous value is not needed. */
     assert_int_equal(mvcc_apply_put(w.store, &put, NULL), 0);
