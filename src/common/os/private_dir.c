@@ -54,7 +54,10 @@ int os_private_dir_open(const char *path, struct os_private_dir *out)
         return ERR_MISMATCH;
     }
     if (realpath(path, name) == NULL || !is_stable_name(name, &st)) {
-        (void)snprintf(name, sizeof(name), "/proc/self/fd/%d", fd);
+        char pid[16] =
+            ""; /* as /proc numbers it, so that the user's other processes can use the name */
+        (void)!readlink("/proc/self", pid, sizeof(pid) - 1);
+        (void)snprintf(name, sizeof(name), "/proc/%s/fd/%d", pid, fd);
     }
     *out = (struct os_private_dir){mem_strdup(name), fd};
     return 0;

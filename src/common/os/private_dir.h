@@ -10,7 +10,7 @@
 #include "base/buf.h"
 
 struct os_private_dir {
-    /* Keeps naming this directory: if another user could replace an ancestor, it is in /proc/self/fd.
+    /* Keeps naming this directory: if another user could replace an ancestor, it is in /proc/PID/fd.
      * NULL unless the directory is open. */
     char *path;
     int fd;

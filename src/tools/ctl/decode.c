@@ -16,7 +16,7 @@ static void object_print(struct ctl *c, const struct kube_node *n, struct slice 
     if (c->printer.format == PRINT_JSON) {
         if (has_keys) {
             buf_append_cstr(&c->out, "{\"key\":");
-            json_put_go_string(&c->out, key);
+            kube_print_json(&(struct kube_node){.kind = JSON_STRING, .text = key}, &c->out);
             buf_append_cstr(&c->out, ",\"value\":");
         }
         kube_print_json(n, &c->out);

@@ -12,6 +12,7 @@
 #include "base/array.h"
 #include "base/gocompat.h"
 #include "base/map.h"
+#include "base/utf8.h"
 
 /* Tools such as `kubectl apply` copy a whole Secret into an annotation. */
 enum { ANNOTATION_SHOWN_BYTES = 63 };
@@ -76,18 +77,49 @@ void kube_hide(struct kube_node *before, struct kube_node *after, struct kube_sh
 
 /* ---- JSON ---- */
 
+/* Returns the offset of the first C1 or bidirectional control, or s.len. JSON allows both unescaped, and
+ * YAML the latter, but a terminal obeys them. */
+static size_t control_find(struct slice s)
+{
+    for (size_t at = 0; at < s.len; at++) {
+        uint32_t r;
+        if (utf8_decode(s.data + at, s.len - at, &r) > 0 &&
+            ((r >= 0x7f && r <= 0x9f) || (r >= 0x202a && r <= 0x202e) ||
+             (r >= 0x2066 && r <= 0x2069))) {
+            return at;
+        }
+    }
+    return s.len;
+}
+
+static void string_print(struct buf *out, struct slice text)
+{
+    struct buf json = BUF_INIT;
+    json_put_string(&json, text, JSON_PROTO);
+    struct slice rest = buf_slice(&json);
+    for (size_t at; (at = control_find(rest)) < rest.len;) {
+        uint32_t rune = 0;
+        size_t len = utf8_decode(rest.data + at, rest.len - at, &rune);
+        buf_append(out, rest.data, at);
+        buf_printf(out, "\\u%04x", (unsigned)rune);
+        rest = slice_skip(rest, at + len);
+    }
+    buf_append_slice(out, rest);
+    buf_deinit(&json);
+}
+
 void kube_print_json(const struct kube_node *n, struct buf *out)
 {
     bool is_object = n->kind == JSON_OBJECT;
     if (n->kind == JSON_STRING) {
-        json_put_string(out, n->text, JSON_PROTO);
+        string_print(out, n->text);
     } else if (n->kind < JSON_ARRAY) {
         buf_append_slice(out, n->text);
     } else {
         buf_append_byte(out, is_object ? '{' : '[');
         for (const struct kube_node *child = n->first; child != NULL; child = child->next) {
             if (is_object) {
-                json_put_string(out, child->name, JSON_PROTO);
+                string_print(out, child->name);
                 buf_append_byte(out, ':');
             }
             kube_print_json(child, out);
@@ -168,6 +200,16 @@ static int node_add(yaml_document_t *doc, const struct kube_node *n)
     return id;
 }
 
+static bool has_control(const struct kube_node *n)
+{
+    for (const struct kube_node *child = n->first; child != NULL; child = child->next) {
+        if (has_control(child)) {
+            return true;
+        }
+    }
+    return control_find(n->name) < n->name.len || control_find(n->text) < n->text.len;
+}
+
 static int on_output(void *out, unsigned char *bytes, size_t count)
 {
     buf_append(out, bytes, count);
@@ -182,7 +224,7 @@ void kube_print_yaml(const struct kube_node *n, struct buf *out)
         yaml_emitter_initialize(&emitter) && yaml_document_initialize(&doc, NULL, NULL, NULL, 1, 1);
     ensure(is_ok);
     yaml_emitter_set_output(&emitter, on_output, out);
-    yaml_emitter_set_unicode(&emitter, 1);
+    yaml_emitter_set_unicode(&emitter, !has_control(n)); /* otherwise it escapes all but ASCII */
     is_ok =
         node_add(&doc, n) != 0 && yaml_emitter_dump(&emitter, &doc) && yaml_emitter_flush(&emitter);
     ensure(is_ok);

@@ -107,3 +107,9 @@ void kube_encoding_of(struct slice value, struct buf *out)
         buf_append_slice(out, key_id);
     }
 }
+
+bool kube_is_native(struct slice value)
+{
+    return slice_has_prefix(value, SLICE_LIT(KUBE_PROTOBUF_MAGIC)) ||
+           slice_has_prefix(value, SLICE_LIT("k8s:enc:"));
+}

@@ -34,5 +34,7 @@ enum kube_state kube_state_of(struct slice value);
 /* Appends what kube-apiserver needs to read a value: "CBOR", or the provider and the name of the
  * encryption key, such as "k8s:enc:aescbc:v1:key1". Appends nothing for any other value. */
 void kube_encoding_of(struct slice value, struct buf *out);
+/* Returns true for the encodings that only kube-apiserver writes: its protobuf, and encrypted values. */
+bool kube_is_native(struct slice value);
 
 #endif

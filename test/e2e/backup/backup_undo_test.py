@@ -100,7 +100,7 @@ def test_undelete_a_namespace(t):
     assert '1 applied' in s.ctl('undelete', url, '--before-delete', ns, '--apply')[0]
     err = s.ctl('undelete', url, '--before-delete', 'sealed', ok=False)
     assert err[2] != 0 and 'Kubernetes encrypts the values' in err[1], err
-    assert 'no live object shows' in s.ctl('undelete', url, '--to', str(encrypted), '--prefix', 'sealed')[0]
+    assert 'does not fit --kube-prefix' in s.ctl('undelete', url, '--to', str(encrypted), '--prefix', 'sealed')[0]
 
 
 def put_object(s, path, owner=None, **fields):

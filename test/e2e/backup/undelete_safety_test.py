@@ -11,13 +11,17 @@ CRD = 'apiextensions.k8s.io/customresourcedefinitions'
 NOBODY = 65534
 
 
-def obj(uid, owner=None, terminating=False, **fields):
+def obj(uid, owner=None, terminating=False, labels=None, **fields):
     metadata = {'uid': uid, 'ownerReferences': [{'uid': owner}] * bool(owner), 'deletionTimestamp': 'now' if terminating else None}
-    return json.dumps({'metadata': metadata, **fields})
+    return json.dumps({'metadata': metadata | {'labels': labels}, **fields})
 
 
 def volume(uid, claim, policy='Delete'):
     return obj(uid, spec={'claimRef': {'uid': claim}, 'persistentVolumeReclaimPolicy': policy})
+
+
+def definition(version):
+    return obj('d', spec={'names': {'kind': 'W'}}, status={'storedVersions': [version]})
 
 
 def encrypted(key, text='x'):
@@ -37,7 +41,7 @@ CASES = [
     ('configmaps/p/kept', obj('m5', terminating=True), [obj('m5')], 'deletion had begun'),
     ('configmaps/p/child', obj('m6', 'm1'), [None], 'owner m1 was not found'),
     ('configmaps/p/a-grandchild', obj('m7', 'm6'), [None], 'owner m6 was not found'),
-    ('configmaps/p/forged', obj('m8', '\x1b[2J\n+ x', kind='\x1b\x9b'), [None], r'owner \x1b[2J\n+ x was'),
+    ('configmaps/p/forged', obj('m8', '\x1b[2J\n+ x', kind='\x1b\x9b', data='\u202e'), [None], r'owner \x1b[2J\n+ x was'),
     ('secrets/p/new', encrypted('k2'), [None, encrypted('k2', 'y')], 'another object now'),
     ('secrets/p/changed', encrypted('k2'), [encrypted('k2', 'y')], None),
     ('secrets/p/rewritten', encrypted('k1'), [encrypted('k2')], 'now uses k8s:enc:aescbc:v1:k2'),
@@ -50,12 +54,22 @@ CASES = [
     ('persistentvolumes/unclaimed', volume('v3', 'c1'), [None], 'without its claim'),
     ('statefulsets/p/s', obj('t', spec={'persistentVolumeClaimRetentionPolicy': {'whenScaled': 'Delete'}}), [obj('t')], 'live claims'),
     ('namespaces/gone', obj('n', terminating=True), [None], 'deletion had begun'),
-    (f'{CRD}/ws.x.io', obj('d', status={'storedVersions': ['v1']}), [obj('d', status={'storedVersions': ['v2']})], 'definition lacks'),
-    ('x.io/ws/p/old', obj('w1', apiVersion='x.io/v1'), [None], 'no longer stores the version v1'),
-    ('x.io/ws/p/current', obj('w2', apiVersion='x.io/v2'), [None], None),
+    (f'{CRD}/ws.x.io', definition('v1'), [definition('v2')], 'definition lacks'),
+    ('x.io/ws/p/old', obj('w1', kind='W', apiVersion='x.io/v1'), [None], 'no longer stores the version v1'),
+    ('x.io/ws/p/current', obj('w2', kind='W', apiVersion='x.io/v2'), [None], None),
     ('resourceclaims/p/r', obj('r', apiVersion='resource.k8s.io/v1alpha2'), [None], 'still reads resource.k8s.io/v1alpha2'),
     ('pods/p/live', obj('p1', 'm3'), [], None),
     ('pods/p/surplus', obj('p2', 'm3'), [None], 'its owner has others'),
+    ('x.io/ws/p/kind', obj('w3', kind='Other', apiVersion='x.io/v2'), [None], 'another kind or scope'),
+    ('x.io/ws/scope', obj('w4', kind='W', apiVersion='x.io/v2'), [None], 'another kind or scope'),
+    ('jobs/p/j', obj('j', spec={'ttlSecondsAfterFinished': 1}), [obj('j')], 'Change it with kubectl'),
+    ('minions/n', obj('o', spec={'taints': [{'effect': 'NoExecute'}]}), [obj('o')], 'evict live pods'),
+    ('persistentvolumes/imported', volume('v4', 'c2'), [None], 'the same storage'),
+    ('pods/q/live', obj('q1', labels={'a': '1'}), [], None),
+    ('replicasets/q/adopts', obj('q2', spec={'selector': {'matchLabels': {'a': '1'}}}), [None], 'adopt live pods'),
+    ('replicasets/q/live', obj('q3', spec={'selector': {'matchLabels': {'a': '2'}}}), [], None),
+    ('pods/q/adopted', obj('q4', labels={'a': '2'}), [None], 'could adopt it'),
+    ('pods/q/alone', obj('q5', labels={'a': '3'}), [None], None),
 ]
 
 
@@ -80,8 +94,21 @@ def test_hazards(t):
     for path, old, later, reason in CASES:
         assert reason in reasons.get(path, '') if reason else path not in reasons, (path, out)
         assert s.ctl('get', f'/registry/{path}', '--print-value-only')[0][:-1] == ((later[-1] or '') if reason else old), path
-    decoded = s.ctl('get', '/registry/configmaps/p/forged', '--decode', f'--rev={revision}')[0]
+    decoded = ''.join(s.ctl('get', '/registry/configmaps/p/forged', '--decode', f'--rev={revision}', '-w', w)[0] for w in ('simple', 'json'))
     assert (decoded + s.ctl('backup', 'log', '/registry/configmaps/p/', '--diff')[0]).replace('\n', '').isprintable()
+
+
+def test_junk_and_a_wrong_prefix(t):
+    s, _ = start_with_backup(t)
+    write(s, 'namespaces/kube-system', encrypted('k'))
+    write(s, 'pods/p/junk', 'garbage')
+    revision = write(s, 'pods/p/a', json.dumps({'metadata': {'name': 'a', 'namespace': 'p', 'managedFields': []}}))
+    s.ctl('del', '/registry/pods/', '--prefix')
+    s.ctl('backup', 'wait')
+    undelete = ['undelete', f'--to={revision}', '--prefix=/registry/pods/']
+    assert 'junk  skipped: it is no Kubernetes object' in s.ctl(*undelete)[0]
+    for prefix in ('registry', '/', '/registry/pods'):
+        assert 'p/a  skipped: its key does not fit' in s.ctl(*undelete, f'--kube-prefix={prefix}')[0]
 
 
 def test_the_source_must_be_from_this_cluster(t):

@@ -132,7 +132,7 @@ def inspect_recovery_point(r, target):
             assert server.done() or r.run(read) == f'{SETTINGS_KEY}\ngood\n'
         finally:
             r.admin('kill -INT $(cat serve.pid)', ok=False)
-        assert 'inspect/copy/socket' in server.result()
+        assert '/copy/socket' in server.result()
     assert not (r.site.shared / 'inspect').exists()
 
 

@@ -196,9 +196,8 @@ static int directory_create(struct backup_server *m)
  * that it works from any directory. */
 static int socket_choose(struct backup_server *m)
 {
-    char *path = env_path_join(m->copy.dir, "copy/socket"); /* other processes must find it */
-    char *cwd = path[0] == '/' ? NULL : os_getcwd();
-    char *absolute = cwd == NULL ? mem_strdup(path) : env_path_join(cwd, path);
+    char *path = env_path_join(m->copy.dir, "copy/socket");
+    char *absolute = tmpdir_path(&m->copy, "socket"); /* short if `path` could be replaced */
     const char *const candidates[] = {absolute, path};
     struct buf url = BUF_INIT;
     for (size_t i = 0; i < ARRAY_LEN(candidates) && m->url == NULL; i++) {
@@ -217,7 +216,6 @@ static int socket_choose(struct backup_server *m)
     }
     buf_deinit(&url);
     mem_free(absolute);
-    mem_free(cwd);
     mem_free(path);
     return m->url == NULL ? ERR_INVALID : 0;
 }

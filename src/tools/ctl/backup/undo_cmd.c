@@ -250,6 +250,7 @@ struct key_state {
     int64_t cluster_rev, create_rev, mod_rev; /* the last two are 0 if the key does not exist */
     bool is_terminating;
     const char *uid; /* see uid_of */
+    bool is_native;
 };
 
 /* Returns an object's escaped UID in the CLI's arena, or NULL if it cannot be read. */
@@ -278,8 +279,9 @@ static int key_read(struct undo *u, struct slice key, struct key_state *out)
         err = wire_range_resp_decode(buf_slice(&reply), &u->c->cli->arena, &r);
     }
     const struct wire_kv kv = err == 0 && r.kv_count > 0 ? r.kvs[0] : (struct wire_kv){0};
-    *out = (struct key_state){r.header.revision, kv.create_revision, kv.mod_revision,
-                              kube_state_of(kv.value) == KUBE_TERMINATING, uid_of(u->c, kv.value)};
+    *out = (struct key_state){r.header.revision,      kv.create_revision,
+                              kv.mod_revision,        kube_state_of(kv.value) == KUBE_TERMINATING,
+                              uid_of(u->c, kv.value), kube_is_native(kv.value)};
     buf_deinit(&body);
     buf_deinit(&reply);
     return err != 0 ? ctl_bad_reply(u->c, err) : rc;
@@ -451,8 +453,8 @@ static int apply(struct undo *u)
     rc = restored_check(u, &missing);
     if (rc == 0 && missing > 0) {
         rc = cli_fail(&u->c->fail, CLI_RC_ERROR,
-                      "%zu of the objects above were skipped or deleted again; the others are "
-                      "restored. See docs/how-to/undelete.md#what-can-go-wrong",
+                      "%zu of the objects above were skipped or deleted again. See "
+                      "docs/how-to/undelete.md#what-can-go-wrong",
                       missing);
     }
     /* With UNDO_MISSING, a conflict is a key that exists again, which is skipped on purpose. */
@@ -546,6 +548,7 @@ static int identity_check(struct undo *u)
     }
     identity_print(c, "source:", uid, u->source_timeline_id);
     identity_print(c, "cluster:", live.uid, u->cluster_timeline_id);
+    u->kube.has_apiserver = live.is_native;
     bool has_uids = uid != NULL && live.uid != NULL;
     u->kube.is_other_cluster = has_uids ? strcmp(uid, live.uid) != 0 : !u->is_own_timeline;
     if (!u->kube.is_other_cluster || cli_bool(c->cli, "allow-other-cluster")) {

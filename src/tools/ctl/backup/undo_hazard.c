@@ -8,6 +8,8 @@
 #include "cli/print_text.h"
 #include "ctl/backup/undo_object.h"
 
+#define API_SERVICES "apiregistration.k8s.io/apiservices"
+
 static bool contains(const struct undo_name *list, const char *text)
 {
     while (list != NULL && strcmp(list->text, text) != 0) {
@@ -34,6 +36,14 @@ static bool is_same_object(const struct undo_kube *k, const struct undo_object *
     return o->create_rev == o->live->create_rev && !k->is_other_cluster;
 }
 
+/* These hold TTLs, history limits, conversion webhooks, API routes and address allocations. */
+static bool is_never_reverted(const struct undo_object *o)
+{
+    return undo_object_is(o, "jobs") || undo_object_is(o, "cronjobs") ||
+           undo_object_is(o, UNDO_DEFINITIONS) || undo_object_is(o, API_SERVICES) ||
+           undo_object_is(o, "ranges");
+}
+
 static void revert_check(const struct undo_kube *k, const struct undo_object *o, struct buf *out)
 {
     const struct undo_object *live = o->live;
@@ -56,12 +66,25 @@ static void revert_check(const struct undo_kube *k, const struct undo_object *o,
                (is_unreadable || !is_subset(live->stored_versions, o->stored_versions))) {
         buf_append_cstr(out,
                         "its resources may be stored in a version that the old definition lacks");
-    } else if (undo_object_is(o, "ranges")) {
-        buf_append_cstr(out, "kube-apiserver would allocate addresses twice");
+    } else if (is_never_reverted(o) && !live->is_terminating) {
+        buf_append_cstr(out, "an old version of this kind can delete other objects, or make them "
+                             "unusable. Change it with kubectl");
     }
 }
 
 /* ---- what kube-apiserver can read ---- */
+
+/* The other rules depend on the resource in the key. */
+static void key_check(const struct undo_kube *k, const struct undo_object *o, struct buf *out)
+{
+    if (o->is_misplaced) {
+        buf_append_cstr(out, "its key does not fit --kube-prefix. Pass the --etcd-prefix of "
+                             "kube-apiserver, with its leading slash");
+    } else if (o->is_junk && k->has_apiserver && o->key.name.len > 0) {
+        buf_append_cstr(
+            out, "it is no Kubernetes object, so kube-apiserver could not list this resource");
+    }
+}
 
 /* One unreadable value fails every list of its resource, and keeps a restarted apiserver unready.
  * Keys are configured per resource, and even plaintext needs the provider `identity`. */
@@ -105,11 +128,15 @@ static void definition_check(const struct undo_kube *k, const struct undo_object
     buf_append_byte(&name, '.');
     text_escape(&name, group);
     const struct undo_object *definition = undo_object_named(k, UNDO_DEFINITIONS, buf_slice(&name));
+    bool is_readable = definition != NULL && !definition->is_unreadable && !o->is_unreadable;
     if (definition == NULL) {
         buf_printf(out, "the CustomResourceDefinition %s is missing. Undelete that first",
                    buf_cstr(&name));
-    } else if (!definition->is_unreadable && !o->is_unreadable &&
-               !contains(definition->stored_versions, version)) {
+    } else if (is_readable && (strcmp(definition->defined_kind, o->kind) != 0 ||
+                               definition->defines_namespaced != (o->key.ns.len > 0))) {
+        buf_printf(out, "the CustomResourceDefinition %s has another kind or scope now",
+                   buf_cstr(&name));
+    } else if (is_readable && !contains(definition->stored_versions, version)) {
         buf_printf(out, "the CustomResourceDefinition %s no longer stores the version %s",
                    buf_cstr(&name), version);
     }
@@ -121,8 +148,7 @@ static void version_check(const struct undo_kube *k, const struct undo_object *o
 {
     const char *slash = strrchr(o->api_version, '/');
     const char *version = slash != NULL ? slash + 1 : o->api_version;
-    if (undo_object_is(o, UNDO_DEFINITIONS) ||
-        undo_object_is(o, "apiregistration.k8s.io/apiservices")) {
+    if (undo_object_is(o, UNDO_DEFINITIONS) || undo_object_is(o, API_SERVICES)) {
         return;
     }
     if (slice_contains_cstr(o->key.resource, ".")) {
@@ -144,6 +170,11 @@ static void deletion_check(const struct undo_kube *k, const struct undo_object *
                (o->is_unreadable ||
                 (o->claim[0] != '\0' && undo_object_with_uid(k, o->claim) == NULL))) {
         buf_append_cstr(out, "without its claim, Kubernetes would delete the data of this volume");
+    } else if (o->is_new && undo_object_is(o, "persistentvolumes") && !o->is_retained &&
+               undo_object_seen(k, UNDO_SEEN_STORAGE, SLICE_LIT(""), o->storage) != NULL) {
+        buf_append_cstr(out, "a live volume may use the same storage, which this one could delete");
+    } else if (o->evicts) {
+        buf_append_cstr(out, "its old taints would evict live pods");
     } else if (o->deletes_claims && undo_object_seen(k, UNDO_SEEN_CLAIM, o->key.ns, "") != NULL) {
         const struct undo_object *ns = undo_object_named(k, "namespaces", o->key.ns);
         if (ns == NULL || !ns->is_new) { /* otherwise an interrupted run has written the claims */
@@ -193,6 +224,28 @@ static void surplus_check(const struct undo_kube *k, const struct undo_object *o
     }
 }
 
+/* A workload adopts the pods without an owner that it selects, and then deletes any surplus. */
+static void adoption_check(const struct undo_kube *k, const struct undo_object *o, struct buf *out)
+{
+    const struct undo_object *ns = undo_object_named(k, "namespaces", o->key.ns);
+    if (o->is_unreadable || (ns != NULL && ns->is_new) ||
+        (o->live != NULL && o->live->is_terminating)) {
+        return;
+    }
+    bool adopts = o->is_new && undo_object_adopts_pods(o) &&
+                  undo_object_seen(k, UNDO_SEEN_BARE_POD, o->key.ns, "") != NULL;
+    bool is_selected = undo_object_seen(k, UNDO_SEEN_SELECTOR, o->key.ns, "") != NULL;
+    for (const struct undo_name *n = o->labels; n != NULL; n = n->next) {
+        adopts &= undo_object_seen(k, UNDO_SEEN_BARE_POD, o->key.ns, n->text) != NULL;
+        is_selected |= undo_object_seen(k, UNDO_SEEN_SELECTOR, o->key.ns, n->text) != NULL;
+    }
+    if (adopts) {
+        buf_append_cstr(out, "it could adopt live pods, and delete some of them");
+    } else if (is_selected && undo_object_is(o, "pods") && o->labels != NULL) {
+        buf_append_cstr(out, "a live workload could adopt it, and delete another pod instead");
+    }
+}
+
 static void address_check(const struct undo_kube *k, const struct undo_object *o, struct buf *out)
 {
     for (const struct undo_name *a = o->addresses; a != NULL; a = a->next) {
@@ -213,8 +266,8 @@ static void address_check(const struct undo_kube *k, const struct undo_object *o
 
 static void (*const rules[])(const struct undo_kube *k, const struct undo_object *o,
                              struct buf *out) = {
-    revert_check, encoding_check, version_check, deletion_check,
-    owner_check,  surplus_check,  address_check,
+    revert_check, key_check,     encoding_check, version_check, deletion_check,
+    owner_check,  surplus_check, adoption_check, address_check,
 };
 
 static void step_check(struct undo_kube *k, struct undo_plan *p, struct undo_step *s)

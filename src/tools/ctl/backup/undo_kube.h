@@ -24,6 +24,7 @@
 struct undo_kube {
     struct slice root;     /* see kube_key_parse */
     bool is_other_cluster; /* set by the caller: the revisions of both states are unrelated */
+    bool has_apiserver;    /* set by the caller: kube-apiserver reads the keys below `root` */
     /* Set by undo_kube_add. */
     bool needs_all_objects; /* a step is below `root` */
     /* Set by undo_kube_finish. */

@@ -38,13 +38,54 @@ static bool has_text(struct kube_node *n, const char *path, const char *text)
     return slice_equal_cstr(kube_text(n, path), text);
 }
 
+static void labels_read(struct undo_plan *p, struct undo_object *o, struct kube_node *n)
+{
+    const char *path =
+        undo_object_is(o, "controllers") ? "spec.selector" : "spec.selector.matchLabels";
+    struct buf text = BUF_INIT;
+    for (n = kube_first(n, undo_object_is(o, "pods") ? "metadata.labels" : path); n != NULL;
+         n = n->next) {
+        struct undo_name *label = arena_alloc(&p->arena, sizeof(*label));
+        buf_clear(&text);
+        buf_append_slice(&text, n->name);
+        buf_append_byte(&text, '=');
+        buf_append_slice(&text, n->text);
+        *label = (struct undo_name){escaped(p, buf_slice(&text)), o->labels};
+        o->labels = label;
+    }
+    buf_deinit(&text);
+}
+
+/* All volumes of other types count as the same storage. */
+static struct slice storage_of(struct kube_node *n)
+{
+    static const char *const paths[] = {"spec.csi.volumeHandle", "spec.hostPath.path",
+                                        "spec.local.path", "spec.nfs.path"};
+    struct slice text = SLICE_NULL;
+    for (size_t i = 0; i < ARRAY_LEN(paths) && text.len == 0; i++) {
+        text = kube_text(n, paths[i]);
+    }
+    return text;
+}
+
+/* Other programs also store JSON with metadata, but without managed fields. */
+static bool is_misplaced(const struct undo_object *o, struct slice value, struct kube_node *n)
+{
+    if (!kube_is_native(value) && kube_find(n, "metadata.managedFields") == NULL) {
+        return false;
+    }
+    return o->key.name.len == 0 || (kube_text(n, "metadata.name").len > 0 &&
+                                    !slice_equal(kube_text(n, "metadata.namespace"), o->key.ns));
+}
+
 static void spec_read(struct undo_plan *p, struct undo_object *o, struct kube_node *n)
 {
-    o->volume = o->claim = "";
+    o->volume = o->claim = o->storage = o->defined_kind = "";
     if (undo_object_is(o, "persistentvolumeclaims")) {
         o->volume = escaped(p, kube_text(n, "spec.volumeName"));
     } else if (undo_object_is(o, "persistentvolumes")) {
         o->claim = escaped(p, kube_text(n, "spec.claimRef.uid"));
+        o->storage = escaped(p, storage_of(n));
         o->is_retained = has_text(n, "spec.persistentVolumeReclaimPolicy", "Retain");
         o->is_reclaimed =
             o->is_terminating || (has_text(n, "status.phase", "Released") && !o->is_retained);
@@ -54,7 +95,14 @@ static void spec_read(struct undo_plan *p, struct undo_object *o, struct kube_no
     } else if (undo_object_is(o, "services/specs")) {
         names_add(p, &o->addresses, kube_first(n, "spec.clusterIPs"), "");
         names_add(p, &o->addresses, kube_first(n, "spec.ports"), "nodePort");
+    } else if (undo_object_is(o, "minions")) {
+        for (struct kube_node *taint = kube_first(n, "spec.taints"); taint != NULL;
+             taint = taint->next) {
+            o->evicts |= has_text(taint, "effect", "NoExecute");
+        }
     } else if (undo_object_is(o, UNDO_DEFINITIONS)) {
+        o->defined_kind = escaped(p, kube_text(n, "spec.names.kind"));
+        o->defines_namespaced = !has_text(n, "spec.scope", "Cluster");
         names_add(p, &o->stored_versions, kube_first(n, "status.storedVersions"), "");
     }
 }
@@ -80,6 +128,11 @@ static struct undo_object *object_read(struct undo_kube *k, struct undo_plan *p,
     buf_deinit(&encoding);
     names_add(p, &o->owners, kube_first(n, "metadata.ownerReferences"), "uid");
     names_add(p, &o->owner_names, kube_first(n, "metadata.ownerReferences"), "name");
+    o->is_junk = kube_state_of(kv->value) == KUBE_OTHER;
+    o->is_misplaced = is_misplaced(o, kv->value, n);
+    if (undo_object_adopts_pods(o) || (undo_object_is(o, "pods") && o->owners == NULL)) {
+        labels_read(p, o, n);
+    }
     spec_read(p, o, n);
     return o;
 }
@@ -144,6 +197,15 @@ struct undo_object *undo_kube_add_live(struct undo_kube *k, struct undo_plan *p,
     }
     if (undo_object_is(o, "persistentvolumeclaims")) {
         evidence_add(k, UNDO_SEEN_CLAIM, o->key.ns, "", o);
+    } else if (undo_object_is(o, "persistentvolumes")) {
+        evidence_add(k, UNDO_SEEN_STORAGE, SLICE_LIT(""), o->storage, o);
+    } else if (undo_object_adopts_pods(o) && !o->is_unreadable) {
+        evidence_add(k, UNDO_SEEN_SELECTOR, o->key.ns, o->labels != NULL ? o->labels->text : "", o);
+    } else if (undo_object_is(o, "pods") && o->labels != NULL) {
+        evidence_add(k, UNDO_SEEN_BARE_POD, o->key.ns, "", o);
+        for (const struct undo_name *n = o->labels; n != NULL; n = n->next) {
+            evidence_add(k, UNDO_SEEN_BARE_POD, o->key.ns, n->text, o);
+        }
     }
     for (const struct undo_name *n = o->owners; n != NULL; n = n->next) {
         evidence_add(k, UNDO_SEEN_DEPENDENT, o->key.resource, n->text, o);
@@ -157,7 +219,8 @@ struct undo_object *undo_kube_add_live(struct undo_kube *k, struct undo_plan *p,
 void undo_kube_add(struct undo_kube *k, struct undo_plan *p, const struct wire_kv *old,
                    const struct undo_object *live, struct undo_step *step)
 {
-    if (live == NULL && kube_state_of(old->value) == KUBE_OTHER) {
+    bool must_be_object = k->has_apiserver && kube_key_parse(k->root, old->key).name.len > 0;
+    if (live == NULL && !must_be_object && kube_state_of(old->value) == KUBE_OTHER) {
         return;
     }
     struct undo_object *o = object_read(k, p, old);

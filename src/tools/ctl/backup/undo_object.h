@@ -26,7 +26,14 @@ struct undo_object {
     const char *claim;    /* the UID for which a volume is reserved */
     struct undo_name *owners, *owner_names, *addresses;
     struct undo_name *stored_versions; /* of a CustomResourceDefinition */
+    const char *defined_kind;          /* the same */
+    const char *storage;               /* the handle or path of a volume */
+    struct undo_name *labels; /* of a pod, or those that a workload selects, as NAME=VALUE */
     bool is_terminating, is_unreadable;
+    bool is_junk;      /* no object at all */
+    bool is_misplaced; /* kube-apiserver wrote it, but its key does not fit the root */
+    bool defines_namespaced;
+    bool evicts;         /* a Node with a NoExecute taint */
     bool is_retained;    /* a volume that keeps its data without a claim */
     bool is_reclaimed;   /* a volume whose deletion has begun */
     bool deletes_claims; /* a StatefulSet that deletes the claims above its replicas */
@@ -42,12 +49,21 @@ enum undo_evidence {
     UNDO_SEEN_ADDRESS,    /* of a resource; a cluster IP or node port */
     UNDO_SEEN_VERSION,    /* the apiVersion */
     UNDO_SEEN_UNREADABLE, /* the name */
+    UNDO_SEEN_STORAGE,    /* the storage of a volume */
+    UNDO_SEEN_BARE_POD,   /* of a namespace; none, and each label of a pod without an owner */
+    UNDO_SEEN_SELECTOR,   /* of a namespace; one label that a workload requires, or none */
     UNDO_SEEN_CLAIM,      /* of a namespace; none */
 };
 
 static inline bool undo_object_is(const struct undo_object *o, const char *resource)
 {
     return slice_equal_cstr(o->key.resource, resource);
+}
+
+static inline bool undo_object_adopts_pods(const struct undo_object *o)
+{
+    return undo_object_is(o, "replicasets") || undo_object_is(o, "controllers") ||
+           undo_object_is(o, "daemonsets") || undo_object_is(o, "statefulsets");
 }
 
 /* Returns the object with this UID as it will be after the plan, or NULL. */
