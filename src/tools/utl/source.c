@@ -122,8 +122,12 @@ static int plain_open(struct source *s, struct env_file *file, struct env_disk *
     if (err != 0) {
         return err;
     }
-    return has_checksum ? open_with_checksum(s, file, disk, name, error)
-                        : open_without_checksum(s, disk, name, error);
+    if (has_checksum) {
+        return open_with_checksum(s, file, disk, name, error);
+    }
+    log_warn("a member's database file can lack its last writes; its data directory has them",
+             LOG_STR("path", name));
+    return open_without_checksum(s, disk, name, error);
 }
 
 static int decompress(struct env *env, struct env_file *from, const char *name, struct env_file *to,
@@ -252,6 +256,10 @@ static int directory_open(struct source *s, struct env *env, const char *path, c
     struct offline_member member;
     struct wal_replay_result replayed;
     int err = offline_member_open(&from, &member, error);
+    if (err == ERR_NOT_FOUND) {
+        buf_append_cstr(error, ".\nWith a separate WAL, first write a snapshot: cairnutl recover "
+                               "--wal-dir WAL_DIR DATA_DIR FILE");
+    }
     if (err != 0) {
         goto out;
     }
@@ -267,7 +275,8 @@ static int directory_open(struct source *s, struct env *env, const char *path, c
     s->modified_s = member.last_write_ms / 1000;
     err = open_without_checksum(s, env->disk, path, error);
     if (member.may_lack_writes) {
-        s->verification = "no checksum, and the end of the WAL is damaged";
+        s->verification =
+            "no checksum, and the WAL is damaged: the writes from there on are missing";
     }
 out:
     offline_member_close(&member);
@@ -290,7 +299,7 @@ int source_open(struct source *s, struct env *env, const char *path, const char 
         return err;
     }
     s->revision = mvcc_rev(mvcc_offline_store(s->reader));
-    tmpdir_close(&s->dir); /* the open file stays readable, and cannot outlive the process */
+    tmpdir_close_early(&s->dir); /* the open file stays readable, and cannot outlive the process */
     return 0;
 }
 

@@ -164,3 +164,15 @@ void tmpdir_close(struct tmpdir *s)
     }
     release(s);
 }
+
+void tmpdir_close_early(struct tmpdir *s)
+{
+    struct env *env = s->env;
+    bool has_handlers = s->lock_file != NULL;
+    release(s);
+    if (has_handlers) {
+        os_loop_run_for(env, 1);
+        os_signal_unwatch(env, SIGINT);
+        os_signal_unwatch(env, SIGTERM);
+    }
+}

@@ -42,5 +42,7 @@ char *tmpdir_path(const struct tmpdir *s, const char *name);
 /* Removes the working copy, and the directory unless it contains other files. Safe after a failed
  * tmpdir_open and on a zeroed struct. */
 void tmpdir_close(struct tmpdir *s);
+/* Like tmpdir_close, for a command that goes on. Ends the program if a signal is still pending. */
+void tmpdir_close_early(struct tmpdir *s);
 
 #endif

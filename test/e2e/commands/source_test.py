@@ -103,24 +103,33 @@ def test_undelete_finds_the_moment(t):
         s.ctl('snapshot', 'save', 'during.db')
         return s.json('del', NS)['header']['revision']
 
-    def preview(source, selection='--namespace=prod'):
-        out, err, _ = s.ctl('undelete', f'--source={source}.db', selection, '--list', ok=False)
+    def preview(source, selection='--namespace=prod', *flags):
+        out, err, _ = s.ctl('undelete', f'--source={source}.db', selection, *flags, '--list', ok=False)
         return re.findall(r'\+ /registry/secrets/prod/(\w+)', out), 'as old as the snapshot' in out, err
     create('intended')
+    s.ctl('snapshot', 'save', 'oldest.db')
     delete('intended')
     create('a')
     s.ctl('snapshot', 'save', 'older.db')
     create('a', 'b')
     revision = delete('a')
     s.ctl('snapshot', 'save', 'after.db')
-    assert preview('older') == (['a'], True, '')
+    assert preview('oldest') == (['intended'], True, '')
+    assert 'created again' in preview('older')[2] and preview('older', '-nprod', '--to=latest') == (['a'], True, '')
     assert preview('during') == preview('after') == preview('after', '--before-delete=/registry/secrets/') == (['a', 'b'], False, '')
     assert '--to latest' in preview('older', '--before-delete=/registry/secrets/')[2]
     assert 'Check the name' in preview('after', '--namespace=typo')[2]
     create('again')
     s.ctl('snapshot', 'save', 'recreated.db')
-    assert preview('recreated') == (['a', 'b'], False, '')
+    assert preview('recreated', '-nprod', *re.search(r'(--to) (\d+)', preview('recreated')[2]).groups()) == (['a', 'b'], False, '')
     s.ctl('compaction', str(revision - 1))
     s.ctl('snapshot', 'save', 'compacted.db')
     assert 'use an older snapshot' in preview('compacted')[2]
     assert '2 applied' in s.ctl('undelete', '--source=after.db', '-n', 'prod', '--apply')[0]
+
+
+def test_a_prefix_that_was_deleted_in_steps_across_a_compaction(t):
+    s = t.server().start()
+    for command in ('put /p/a 1', 'put /p/b 1', 'del /p/a', 'compaction 4', 'del /p/b', 'snapshot save s.db'):
+        s.ctl(*command.split())
+    assert 'which deletion' in s.ctl('undelete', '--source=s.db', '--before-delete=/p/', ok=False)[1]

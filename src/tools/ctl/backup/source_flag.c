@@ -62,7 +62,7 @@ static int backup_open(struct ctl *c, struct source *s)
         b.fetch.has_history = true;
         err = ctl_recovery_point_open(s, &b, "", (struct backup_key_query){0});
     }
-    tmpdir_close(&s->dir); /* as in source_open */
+    tmpdir_close_early(&s->dir); /* as in source_open */
     return backup_cmd_close(&b, err);
 }
 
@@ -135,8 +135,7 @@ static int before_prefix_deletion(struct ctl *c, struct source *s, const struct 
     if (d->last_rev == 0) {
         return keys_count(s, d->query.key, s->revision) > 0 ? 0 : fail_absent(c, s, d->query.key);
     }
-    if (keys_count(s, d->query.key, s->revision) == 0 &&
-        (d->last_count > 1 || d->first_rev == d->last_rev)) {
+    if (keys_count(s, d->query.key, s->revision) == 0 && d->last_count > 1) {
         s->revision = d->last_rev - 1;
         return 0;
     }
@@ -150,26 +149,38 @@ static int before_prefix_deletion(struct ctl *c, struct source *s, const struct 
         d->first_rev - 1, d->last_rev - 1);
 }
 
-/* If the source ends with a key that the cluster has lost, any deletion in its history is an older one. */
-static int before_key_deletion(struct ctl *c, struct source *s, const struct deletions *d,
-                               int64_t live_create_rev)
+/* If the key exists again at the end, the accident can be before or after the snapshot. */
+static int before_key_deletion(struct ctl *c, struct source *s, const struct deletions *d)
 {
     struct mvcc_offline_record r;
-    bool is_lost_since = false, is_terminating = false;
-    if (mvcc_offline_get(s->reader, d->query.key, s->revision, &r) == 0) {
-        is_lost_since = r.kv.create_revision != live_create_rev;
-        is_terminating = kube_state_of(r.kv.value) == KUBE_TERMINATING;
+    bool exists = mvcc_offline_get(s->reader, d->query.key, s->revision, &r) == 0;
+    bool is_terminating = exists && kube_state_of(r.kv.value) == KUBE_TERMINATING;
+    if (exists) {
         mvcc_offline_release(&r);
-    } else if (d->last_rev == 0) {
-        return fail_absent(c, s, d->query.key);
     }
-    if (d->last_rev != 0 && !is_lost_since && !is_terminating) {
+    if (!is_terminating && d->last_rev == 0) {
+        return exists ? 0 : fail_absent(c, s, d->query.key);
+    }
+    if (!is_terminating) {
         s->revision = d->last_rev - 1;
-    } else if (!is_terminating) {
-        return 0;
     }
     int err = ctl_recovery_point_before_terminating(s, d->query.key, &c->fail.text);
-    return err == ERR_AGAIN ? fail_absent(c, s, d->query.key) : ctl_status_of(c, err);
+    if (err != 0) {
+        return err == ERR_AGAIN ? fail_absent(c, s, d->query.key) : CLI_RC_ERROR;
+    }
+    if (!exists || is_terminating) {
+        return 0;
+    }
+    gocompat_quote(&c->fail.text, d->query.key);
+    buf_printf(&c->fail.text,
+               " was deleted and created again in the source's history. %s one of:\n"
+               "  --to %" PRId64 "  if that deletion was the accident\n"
+               "  --to latest  if the source is older than the accident",
+               cli_is_changed(c->cli, "before-delete")
+                   ? "Select the keys with --prefix or --match, and replace --before-delete with"
+                   : "Add",
+               s->revision);
+    return CLI_RC_ERROR;
 }
 
 static int target_select(struct ctl *c, struct source *s)
@@ -191,8 +202,7 @@ static int target_select(struct ctl *c, struct source *s)
     return 0;
 }
 
-static int point_select(struct ctl *c, struct source *s, struct backup_key_query deleted,
-                        int64_t live_create_rev)
+static int point_select(struct ctl *c, struct source *s, struct backup_key_query deleted)
 {
     struct deletions d = {.query = deleted};
     if (deleted.key.len == 0) {
@@ -203,12 +213,10 @@ static int point_select(struct ctl *c, struct source *s, struct backup_key_query
         return cli_fail(&c->fail, CLI_RC_ERROR, "cannot read the source's history: %s",
                         err_text(err));
     }
-    return deleted.is_prefix ? before_prefix_deletion(c, s, &d)
-                             : before_key_deletion(c, s, &d, live_create_rev);
+    return deleted.is_prefix ? before_prefix_deletion(c, s, &d) : before_key_deletion(c, s, &d);
 }
 
-int ctl_source_open_before(struct ctl *c, struct source *s, struct backup_key_query deleted,
-                           int64_t live_create_rev)
+int ctl_source_open_before(struct ctl *c, struct source *s, struct backup_key_query deleted)
 {
     int rc = local_open(c, s, ctl_cstr(c, cli_text(c->cli, "dir")));
     if (rc != 0) {
@@ -216,7 +224,7 @@ int ctl_source_open_before(struct ctl *c, struct source *s, struct backup_key_qu
     }
     int64_t end = s->revision;
     buf_printf(&c->out, "%s\n", ctl_source_describe(c, s));
-    rc = point_select(c, s, deleted, live_create_rev);
+    rc = point_select(c, s, deleted);
     if (rc == 0 && s->revision == end) {
         char time[BACKUP_RFC3339_BYTES];
         backup_time_rfc3339(s->modified_s, time);
@@ -224,6 +232,10 @@ int ctl_source_open_before(struct ctl *c, struct source *s, struct backup_key_qu
                    "the objects are as old as the snapshot, whose file is dated %s; later changes "
                    "do not return\n",
                    time);
+        buf_printf(&c->out,
+                   "for objects that were deleted before it, use --to with a revision from %" PRId64
+                   ", or an older snapshot\n",
+                   first_revision(s));
     } else if (rc == 0 && deleted.key.len > 0) {
         buf_printf(&c->out, "its history has the deletion, which began at revision %" PRId64 "\n",
                    s->revision + 1);

@@ -25,8 +25,8 @@ MUST_USE int ctl_source_open(struct ctl *c, struct source *s);
 /* Returns "snapshot.db: revision 7, 3 keys, checksum verified", in the CLI's arena. */
 const char *ctl_source_describe(struct ctl *c, const struct source *s);
 /* Opens a local --source for `undelete`: at --to, or else before the deletion of `deleted` if its
- * history has that, or else at its end. `live_create_rev` is that of the key in the cluster, or 0. */
+ * history has that, or else at its end. */
 MUST_USE int ctl_source_open_before(struct ctl *c, struct source *s,
-                                    struct backup_key_query deleted, int64_t live_create_rev);
+                                    struct backup_key_query deleted);
 
 #endif

@@ -663,13 +663,8 @@ static int backup_open(struct undo *u, struct backup_cmd *b, int64_t revision)
 
 static int snapshot_open(struct undo *u)
 {
-    struct key_state live = {0};
     u->source_flags = ctl_format(u->c, "--source '%s' --rev", backup_cmd_source(u->c->cli));
-    int rc = u->key.len > 0 ? key_read(u, u->key, &live) : 0;
-    if (rc != 0) {
-        return rc;
-    }
-    return ctl_source_open_before(u->c, &u->old, u->deleted, live.create_rev);
+    return ctl_source_open_before(u->c, &u->old, u->deleted);
 }
 
 static int undo_run(struct undo *u)
