@@ -105,7 +105,7 @@ static void console_line(struct buf *out, const struct log_line *line, const cha
 static const char *color_of(enum log_level level)
 {
     if (level >= LOG_ERROR) {
-        return BOLD;
+        return RED BOLD;
     }
     if (level == LOG_WARN) {
         return YELLOW;

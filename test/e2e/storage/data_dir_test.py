@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from cairn_test import HANG_S, Skip, read_existing, until
+from cairn_test import HANG_S, ROOT, Skip, read_existing, until
 
 
 def failed_start_log(s):
@@ -123,6 +123,7 @@ def test_a_restore_that_was_killed(t):
     """
     s = t.server()
     with open(t.dir / 'b.db', 'wb') as f:
+        f.write((ROOT / 'test/data/ctl/snapshot-3.7.db').read_bytes())
         f.truncate(32 << 30)
     command = [str(t.bin('cairnutl')), 'snapshot', 'restore', str(t.dir / 'b.db'), '--skip-hash-check', '--data-dir',
                str(s.data_dir)]

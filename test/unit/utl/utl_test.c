@@ -332,7 +332,7 @@ static void rejects_invalid_snapshots(void **state)
     conf.is_skip_hash_check = true;
     check_rejected(f, &conf, path);
     conf.file = TEST_DATA "/ctl/print.txt";
-    check_rejected(f, &conf, "failed to open database: ");
+    check_rejected(f, &conf, TEST_DATA "/ctl/print.txt is not a snapshot");
 }
 
 static void rejects_invalid_clusters(void **state)
@@ -377,7 +377,7 @@ static void restore_keeps_existing_files(void **state)
     assert_int_equal(f->env->disk->ops->unlink(f->env->disk, file), 0);
     conf.file = TEST_DATA "/ctl/print.txt"; /* fails after the directory checks */
     conf.is_skip_hash_check = true;
-    check_rejected(f, &conf, "failed to open database: ");
+    check_rejected(f, &conf, TEST_DATA "/ctl/print.txt is not a snapshot");
     conf.file = SNAPSHOT;
     assert_int_equal(restore_snapshot(&conf, &f->reason), 0);
     assert_true(wal_exists(f->env->disk, target));
