@@ -47,7 +47,7 @@ as_owner = $(if $(filter 0,$(shell id -u)),$(shell stat -c 'setpriv --reuid=%u -
 # Two goals must not configure one directory at the same time. Ninja uses all cores.
 .NOTPARALLEL:
 .DEFAULT_GOAL := all
-.PHONY: all with-tests programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-standby sim-marathon sim-mutants corruption backup-model backup-clocks sim-asan check format docs docs-serve docs-reference kube-schema bench bench-source whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
+.PHONY: all with-tests programs help deps run cluster test test-all test-rest nightly reference-programs asan-programs asan-server-programs tsan-programs tsan-all fuzz-programs analyze unit e2e systemd sim sim-join sim-standby sim-marathon sim-mutants corruption backup-model backup-clocks sim-asan check format docs docs-serve docs-reference kube-schema bench bench-recovery whole instructions size drill failover swarm fuzz fuzz-cost interop conformance install image dist deb asan tsan cov cov-sim clean
 
 help:
 	@sed -n '/^### Build/q; s/^## /  /p' Makefile
@@ -285,10 +285,10 @@ bench: all whole
 	@tools/setup/deps.sh build bench
 	@$(PYTHON) test/bench/bench.py --build $(BUILD) --server $(BUILD)-whole/bin/cairn $(ARGS)
 
-## bench-source   read one key from a snapshot of 1 GB, against `openssl sha256`
-bench-source: programs
+## bench-recovery read, save, restore and rescue 1 GB, against `openssl sha256`
+bench-recovery: programs
 	@tools/setup/deps.sh test
-	@$(PYTHON) test/bench/bench_source.py --build $(BUILD) $(ARGS)
+	@$(PYTHON) test/bench/bench_recovery.py --build $(BUILD) $(ARGS)
 
 ## instructions   count the server's instructions per put, get and transaction, by module (ARGS="--against OLD/bin/cairn")
 instructions: all

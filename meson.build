@@ -59,7 +59,7 @@ layers = {
   'store': ['bolt', 'backend', 'schema', 'lease', 'auth', 'mvcc'],
   'member': ['usage', 'health', 'membership', 'apply', 'state_machine', 'core', 'driver', 'peer', 'service',
     'httpapi', 'backup/datadir', 'backup/repository', 'backup/reader', 'backup/uploader', 'integrity', 'autopilot',
-    'node', 'startup', 'restore', 'standby'],
+    'rescue', 'node', 'startup', 'restore', 'standby'],
   'server': ['audit', 'tracing', 'config', 'certificates', 'process', 'proxy'],
   'tools': ['cli', 'kube', 'utl', 'ctl'],
 }

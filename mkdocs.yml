@@ -70,6 +70,7 @@ nav:
       - how-to/second-site.md
       - how-to/two-servers.md
       - how-to/undelete.md
+      - how-to/rescue.md
       - how-to/repair-corruption.md
       - how-to/clone-cluster.md
   - Backup:

@@ -17,6 +17,7 @@ if get_option('fuzz')
     'peer_port': [peer_dep, sim_dep], 'peer_probe': [peer_dep],
     'proxy_namespace': [proxy_dep],
     'quota_file': [driver_dep], 'raft_confchange': [raft_dep], 'machine_status': [startup_dep], 's3_xml': [objstore_dep], 's3_credentials': [objstore_dep], 'snap_load': [snap_dep],
+    'rescue': [rescue_dep, sim_dep],
     'source': [backup_datadir_dep, mvcc_dep, sim_dep], 'srv_response': [os_dep], 'standby': [mvcc_dep],
     'tls_cert': [tls_dep, ssl_dep, crypto_dep], 'tls_feed': [tls_dep, ssl_dep, crypto_dep],
     'traceparent': [tracing_dep], 'tracing_decode': [tracing_dep],

@@ -17,7 +17,7 @@ LAYERS = {
     'member': {'usage': 2, 'health': 2, 'membership': 5, 'apply': 7, 'state_machine': 8, 'core': 9, 'driver': 10,
                'peer': 10, 'service': 11, 'httpapi': 12, 'integrity': 12, 'autopilot': 12, 'node': 13,
                'backup/datadir': 6, 'backup/repository': 7, 'backup/reader': 12, 'backup/uploader': 12,
-               'startup': 14, 'standby': 14, 'restore': 15},
+               'rescue': 11, 'startup': 14, 'standby': 14, 'restore': 15},
     'server': {'tracing': 12, 'audit': 13, 'config': 14, 'certificates': 15, 'process': 16, 'proxy': 16},
     'tools': {'kube': 5, 'cli': 15, 'utl': 16, 'ctl': 17, 'ctl/backup': 18, 'ctl/doctor': 19, 'ctl/machine': 19, 'ctl/cluster': 20,
               'ctl/etcd': 21},
@@ -46,9 +46,10 @@ PUBLIC = {
     'autopilot': {'autopilot.h', 'protocol.h'},
     'backup/reader': {'fetch.h', 'restored_cluster.h'},
     'backup/uploader': {'agent.h', 'status.h'},
-    'bolt': {'bolt.h', 'shrink.h', 'whole_file.h'},
+    'bolt': {'bolt.h', 'salvage.h', 'shrink.h', 'whole_file.h'},
     'integrity': {'db_resync.h', 'divergence_check.h', 'hash_check_runner.h', 'page_repair.h'},
     'startup': {'identity.h', 'inspect.h', 'startup.h'},
+    'rescue': {'rescue.h'},
     'restore': {'manual_restore.h'},
 }
 # (module, header) pairs that are exempt from PUBLIC. A restore runs the startup's polls and staging beside the server.

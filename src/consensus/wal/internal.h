@@ -106,6 +106,8 @@ struct wal_remains {
     bool was_synced;  /* one of them is a sync mark */
 };
 
+/* Completes `r`, whose `start` and `end` are set to an offset in `tail`. Returns a disk error. */
+MUST_USE int wal_remains_scan(const struct wal_source *tail, struct wal_remains *r);
 /* Examines the last segment from `offset` on. `last` is the index of the last readable entry.
  * Returns 0, ERR_CORRUPT if a synced record is unreadable, or a disk error. */
 MUST_USE int wal_remains_inspect(struct wal *w, raft_index last, struct wal_remains *out);

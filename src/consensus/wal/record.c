@@ -96,7 +96,7 @@ static bool take_field(struct slice *s, uint8_t tag, uint64_t *out)
     return n > 0;
 }
 
-enum wal_record_kind wal_record_recognize(struct slice bytes, uint64_t off)
+enum wal_record_kind wal_record_recognize(struct slice bytes, uint64_t off, uint32_t *out_crc)
 {
     uint64_t len, pad, type, crc, data_len;
     if (bytes.len < WAL_FRAME_BYTES) {
@@ -109,6 +109,7 @@ enum wal_record_kind wal_record_recognize(struct slice bytes, uint64_t off)
         !take_field(&s, 0x1a, &data_len) || data_len != len - (uint64_t)(s.data - head)) {
         return WAL_NO_RECORD;
     }
+    *out_crc = (uint32_t)crc;
     bool is_mark = type == WAL_RECORD_CRC && data_len == sizeof(uint32_t) && s.len >= data_len &&
                    load_le32(s.data) == (uint32_t)off;
     return is_mark ? WAL_SYNC_MARK : WAL_OTHER_RECORD;

@@ -51,8 +51,9 @@ enum wal_record_kind { WAL_NO_RECORD, WAL_OTHER_RECORD, WAL_SYNC_MARK };
 enum { WAL_RECOGNIZE_BYTES = 32 };
 
 /* Returns what starts at `bytes`, which are at `off` of their segment. Reads at most
- * WAL_RECOGNIZE_BYTES, and checks only that the frame and the record's header agree. */
-enum wal_record_kind wal_record_recognize(struct slice bytes, uint64_t off);
+ * WAL_RECOGNIZE_BYTES, and checks only that the frame and the record's header agree. Sets *out_crc
+ * to a record's stored CRC. */
+enum wal_record_kind wal_record_recognize(struct slice bytes, uint64_t off, uint32_t *out_crc);
 
 /* Decodes a walpb.Record without its frame. `out->data` points into `in`. Returns 0 or
  * ERR_MALFORMED. */

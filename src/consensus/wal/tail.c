@@ -38,7 +38,8 @@ static void scan_chunk(struct wal_remains *r, struct slice bytes, size_t len, ui
             continue;
         }
         r->end = off + at + u64_min(rest.len, WAL_FRAME_BYTES);
-        enum wal_record_kind kind = wal_record_recognize(rest, off + at);
+        uint32_t crc;
+        enum wal_record_kind kind = wal_record_recognize(rest, off + at, &crc);
         /* The record at r->start is the unreadable one. */
         r->has_records = r->has_records || (kind != WAL_NO_RECORD && off + at > r->start);
         r->was_synced = r->was_synced || (kind == WAL_SYNC_MARK && off + at > r->start);
@@ -46,7 +47,7 @@ static void scan_chunk(struct wal_remains *r, struct slice bytes, size_t len, ui
 }
 
 /* Tries every aligned offset, because no length field after the hole can be trusted. */
-static int scan(const struct wal_source *tail, struct wal_remains *r)
+int wal_remains_scan(const struct wal_source *tail, struct wal_remains *r)
 {
     size_t cap = (size_t)u64_min(tail->size - r->start, CHUNK_BYTES) + WAL_RECOGNIZE_BYTES;
     uint8_t *chunk = mem_alloc(cap);
@@ -82,7 +83,7 @@ int wal_remains_inspect(struct wal *w, raft_index last, struct wal_remains *out)
 {
     ensure(w->offset <= wal_tail(w)->size);
     *out = (struct wal_remains){.start = w->offset, .end = w->offset};
-    int err = scan(wal_tail(w), out);
+    int err = wal_remains_scan(wal_tail(w), out);
     if (err != 0) {
         return disk_error(w, err, "cannot read the end of the last segment");
     }

@@ -536,6 +536,11 @@ struct core_log_positions driver_entry_times(const struct driver *d, uint64_t in
     return latency_trace_lookup(&d->trace, index);
 }
 
+bool driver_lacks_revisions(const struct driver *d)
+{
+    return d->db->lacks_revisions;
+}
+
 const struct driver_stats *driver_stats(const struct driver *d)
 {
     return &d->stats;

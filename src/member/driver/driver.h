@@ -265,6 +265,8 @@ bool driver_fence_replaced(struct driver *d);
 bool driver_is_cpu_starved(const struct driver *d);
 /* Returns true if corrupt pages remain and none was repaired for 30 s. An operator must act. */
 bool driver_has_unrepaired_pages(const struct driver *d);
+/* Returns true if the database had a gap above its compaction when it was loaded. */
+bool driver_lacks_revisions(const struct driver *d);
 enum { DRIVER_REPAIR_WAIT_MS = 200 };
 /* Returns true if a job that failed with `err` hit a corrupt page that a peer may repair. The
  * caller then retries it after DRIVER_REPAIR_WAIT_MS. `tries` is the number of retries so far. */

@@ -111,6 +111,7 @@ static void collect_storage(struct driver *driver, struct condition_set *set)
     }
     condition_raise_if(set, CONDITION_CORRUPT_PAGES_FOUND, stats->corrupt_pages > 0);
     condition_raise_if(set, CONDITION_DATA_DIVERGED, core_is_diverged(core));
+    condition_raise_if(set, CONDITION_REVISIONS_MISSING, driver_lacks_revisions(driver));
     condition_raise_if(set, CONDITION_WAL_CORRUPT, core_is_wal_corrupt(core));
     condition_raise_if(set, CONDITION_WAL_RECORDS_REMOVED, stats->has_removed_wal_records);
     if (stats->wal_preallocation_err != 0 && stats->wal_preallocation_err != ERR_NO_SPACE) {

@@ -359,7 +359,7 @@ static void consequences_print(const struct manual_restore *m)
     struct buf names = BUF_INIT, silent = BUF_INIT;
     if (m->options->source == RESTORE_FROM_DISK && m->options->path[0] == '\0') {
         manual_print(
-            m, "The new cluster gets all data in %s, including the uncommitted end of its log.",
+            m, "The new cluster gets the data in %s, including the uncommitted end of its log.",
             st->staging.data_dir);
     } else if (newest == 0) {
         manual_print(m, "No machine or backup reports the cluster's revision. If it was restored "

@@ -1,4 +1,4 @@
-restore_deps = [startup_dep]
+restore_deps = [startup_dep, rescue_dep]
 restore_lib = static_library('cairn_restore',
   files('coordinate.c', 'coordinator_decide.c', 'manual_restore.c', 'restore_checks.c', 'restore_keys.c',
     'restore_record.c', 'restore_source.c'),

@@ -10,7 +10,7 @@
 #include "backup/datadir/new_cluster.h"
 #include "base/error_text.h"
 #include "bolt/whole_file.h"
-#include "driver/wal_replay.h"
+#include "rescue/rescue.h"
 #include "restore/manual_restore_internal.h"
 #include "backup/datadir/snapshot_file.h"
 
@@ -266,31 +266,44 @@ static int backup_read(struct manual_restore *m)
     return fetch_result(&st->fetch, point_fetch(m, &st->fetch, st->timelines, st->timeline_count));
 }
 
-static void on_replay_progress(void *startup, raft_index applied, raft_index last)
+static void on_rescue_progress(void *startup, const char *step, uint64_t done, uint64_t total)
 {
     struct startup *st = startup;
     buf_clear(&st->status);
-    buf_printf(&st->status, "replaying the WAL, entry %" PRIu64 " of %" PRIu64, applied, last);
+    buf_printf(&st->status, "%s: %" PRIu64, step, done);
+    if (total > 0) {
+        buf_printf(&st->status, " of %" PRIu64, total);
+    }
     (void)startup_status_report(st, "");
 }
 
-static int disk_replay(struct manual_restore *m, const struct offline_member_dirs *from,
-                       const struct offline_member *member)
+/* `copy` is as rescue_config.to. */
+static int disk_verify(struct manual_restore *m, const struct offline_member_dirs *from,
+                       const char *copy)
+{
+    struct startup *st = m->st;
+    const struct rescue_config conf = {.env = st->env,
+                                       .from = *from,
+                                       .to = copy,
+                                       .clone = m->options->clone,
+                                       .wait = st->options.wait,
+                                       .on_progress = on_rescue_progress,
+                                       .arg = st};
+    struct rescue_report report;
+    int err = rescue_run(&conf, &report, st->error);
+    if (err == 0 && report.unverified_keys > 0) {
+        manual_print(m, "%" PRIu64 " keys are older than the WAL and have no checksum.",
+                     report.unverified_keys);
+    }
+    rescue_report_deinit(&report);
+    return err;
+}
+
+static int disk_replay(struct manual_restore *m, const struct offline_member_dirs *from)
 {
     struct startup *st = m->st;
     char *copy = restore_staging_data_dir(&st->staging), *db = data_dir_path(copy, DATA_DIR_DB);
-    const struct wal_replay_config replay = {.env = st->env,
-                                             .data_dir = copy,
-                                             .name = offline_member_name(member),
-                                             .wait = st->options.wait,
-                                             .on_progress = on_replay_progress,
-                                             .arg = st};
-    struct wal_replay_result result;
-    int err =
-        offline_member_copy(st->env, from, copy, member->log_bytes, m->options->clone, st->error);
-    if (err == 0) {
-        err = wal_replay_run(&replay, &result, st->error);
-    }
+    int err = disk_verify(m, from, copy);
     if (err == 0 && ((err = from->disk->ops->rename(from->disk, db, m->file)) != 0 ||
                      (err = env_remove_all(from->disk, copy)) != 0)) {
         buf_printf(st->error, "cannot write %s: ", m->file);
@@ -307,15 +320,16 @@ static int disk_read(struct manual_restore *m, bool replays)
     struct startup *st = m->st;
     struct offline_member_dirs from = {st->staging.disk, st->staging.data_dir, st->staging.wal_dir};
     char *separate_wal = data_dir_path(m->options->path, DATA_DIR_SEPARATE_WAL);
-    struct offline_member member;
+    struct offline_member member = {0};
     struct env_stat stat = {0};
     if (!is_own_disk(m->options)) {
         from.data_dir = m->options->path;
         from.wal_dir = env_exists(from.disk, separate_wal) ? separate_wal : "";
     }
-    int err = offline_member_open(&from, &member, st->error);
-    buf_append_cstr(st->error,
-                    offline_member_is_corruption(err) ? OFFLINE_MEMBER_CORRUPT_ADVICE : "");
+    int err = disk_verify(m, &from, NULL);
+    if (err == 0) {
+        err = offline_member_open(&from, &member, st->error);
+    }
     if (err == ERR_LOCKED && !replays) {
         buf_clear(st->error);
         m->keys.leased = st->peers[0].status.leased_keys;
@@ -341,7 +355,7 @@ static int disk_read(struct manual_restore *m, bool replays)
         goto out;
     }
     if (replays) {
-        err = disk_replay(m, &from, &member);
+        err = disk_replay(m, &from);
     }
 out:
     offline_member_close(&member);

@@ -220,6 +220,7 @@ int db_generation_load(struct db_generation *e, uint64_t seed, struct buf *error
     }
     if (err == 0) {
         adopt_index_file(e);
+        e->lacks_revisions = mvcc_loader_found_gap(e->records, e->store);
     }
     records_drop(e);
     err = err == 0 ? load_auth(e, error)

@@ -65,6 +65,7 @@ struct db_generation {
     struct backend *backend;
     struct schema_boot schema; /* valid while has_schema is set */
     bool has_schema;
+    bool lacks_revisions; /* above the compaction; known only if loading read all records */
     struct membership members;
     struct lessor *lessor;
     struct auth_store *auth;

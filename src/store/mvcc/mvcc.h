@@ -137,6 +137,8 @@ struct mvcc_written {
  * out_replayed  the records that mvcc_restore_tx read in addition. */
 struct bolt_index_ref mvcc_loader_index_used(const struct mvcc_loader *loader, int *out_err,
                                              struct mvcc_written *out_replayed);
+/* Returns true if the records from which `s` was restored lack a revision above its compaction. */
+bool mvcc_loader_found_gap(const struct mvcc_loader *loader, const struct mvcc_store *s);
 
 /* An mvcc_source backed by a database transaction. Thread: any, one at a time. */
 struct mvcc_tx_source;

@@ -61,6 +61,9 @@ void mvcc_rebuild_add(struct rebuild *r, struct slice key, struct slice value)
     if (r->err != 0 || (r->err = decode(r, key, value, &rev, &kv)) != 0) {
         return;
     }
+    if (rev.main - 1 > r->last_main) {
+        r->last_absent = rev.main - 1;
+    }
     r->last_main = rev.main;
     r->batch[r->count++] = (struct rebuild_record){
         .state = {rev.main, rev.sub, kv.create_revision, kv.version, (uint32_t)value.len},

@@ -24,6 +24,7 @@ struct rebuild_record {
 struct rebuild {
     struct keyindex *index; /* borrowed */
     int64_t last_main;      /* main revision of the last record; initially min_main */
+    int64_t last_absent;    /* highest revision below last_main that has no record; 0: none */
     bool skips_known;
     int err;
     size_t count;

@@ -215,6 +215,12 @@ struct bolt_index_ref mvcc_loader_index_used(const struct mvcc_loader *r, int *o
     return r->loaded;
 }
 
+bool mvcc_loader_found_gap(const struct mvcc_loader *r, const struct mvcc_store *s)
+{
+    int64_t absent = r->rebuild.last_absent;
+    return absent > 0 && absent > s->scheduled_rev && absent > s->compact_rev;
+}
+
 int mvcc_restore_from_loader(struct mvcc_store *s, struct mvcc_loader *r, int64_t finished,
                              int64_t scheduled)
 {

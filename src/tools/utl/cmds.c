@@ -263,17 +263,20 @@ static const struct cli_cmd check_cmds[] = {
 
 static const struct cli_cmd root_cmds[] = {
     {.use = "recover <data-dir> [filename]",
-     .brief = "Recover from quorum loss with the data of a surviving member",
+     .brief = "Rescue the data of a stopped member after a power cut or quorum loss",
      .detail = "Without a filename, shows the last Raft entry of a stopped member, so that you can "
                "find the member with the newest data.\n\n"
-               "With a filename, writes all of the member's data to a snapshot file and prints the "
+               "With a filename, writes the member's data to a snapshot file and prints the "
                "restore command for each machine. The snapshot includes entries that are not known "
-               "to be committed.\n\n"
+               "to be committed. A damaged database is rebuilt from the WAL, and the output says "
+               "how far the result is verified.\n\n"
                "The data directory is never modified.",
      .example = "# Show the last Raft entry of this member\n"
                 "@ recover /var/lib/cairn/default\n"
                 "# Write its data to a snapshot file\n"
-                "@ recover /var/lib/cairn/default recovered.db",
+                "@ recover /var/lib/cairn/default recovered.db\n"
+                "# Replay etcd's WAL onto last night's snapshot\n"
+                "@ recover /var/lib/etcd recovered.db --base snapshot.db",
      .flags = utl_recover_flags,
      .run = utl_run_recover,
      .is_cairn_only = true},

@@ -36,7 +36,7 @@ int utl_run_snapshot_status(struct cli_ctx *ctx);
 int utl_run_snapshot_restore(struct cli_ctx *ctx);
 /* `defrag`: defragments the database of a stopped member. */
 int utl_run_defrag(struct cli_ctx *ctx);
-/* `recover`: inspects a stopped member, or writes all of its data as a snapshot. */
+/* `recover`: inspects a stopped member, or writes its data as a snapshot. */
 int utl_run_recover(struct cli_ctx *ctx);
 /* `hashkv`: prints the hash of the key history in a database file. */
 int utl_run_hashkv(struct cli_ctx *ctx);

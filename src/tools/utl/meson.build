@@ -1,4 +1,4 @@
-utl_deps = [cli_dep, commit_dep, os_dep, backup_reader_dep, backup_datadir_dep, node_dep]
+utl_deps = [cli_dep, commit_dep, os_dep, backup_reader_dep, backup_datadir_dep, node_dep, rescue_dep]
 utl_lib = static_library('cairn_utl',
   files('cmds.c', 'db.c', 'defrag.c', 'migrate.c', 'plain_log.c', 'recover.c', 'restore.c', 'source.c', 'tmpdir.c'),
   include_directories: inc, dependencies: utl_deps)

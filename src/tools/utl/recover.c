@@ -1,12 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0
  *
- * `recover`: rebuilds a cluster that has lost its quorum from a surviving member's disk.
+ * `recover`: turns a stopped member's directory into a snapshot, after damage or the loss of a quorum.
  *
  * Given only a data directory, it reports how far the member's log reaches, so that the operator
- * can choose the best disk. Given a file name too, it copies the directory, applies the whole log
- * to the copy's database (driver/wal_replay), and writes that as a snapshot that etcdutl also
- * accepts. The original is never modified. The new cluster has different IDs, so remaining members
- * of the old one cannot rejoin.
+ * can choose the best disk. Given a file name too, it writes the result of rescue/rescue.h as a
+ * snapshot that etcdutl also accepts. The original is never modified. The new cluster has different
+ * IDs, so remaining members of the old one cannot rejoin.
  */
 #include <inttypes.h>
 
@@ -17,7 +16,6 @@
 #include "env/data_dir.h"
 #include "utl/utl.h"
 #include "utl/cmds.h"
-#include "driver/wal_replay.h"
 #include "membership/initial_cluster.h"
 #include "os/os.h"
 #include "backup/datadir/new_cluster.h"
@@ -34,6 +32,7 @@ enum {
 };
 
 const struct cli_flag utl_recover_flags[] = {
+    {"base", 0, CLI_STRING, NULL, "an older snapshot of this cluster, to replay the WAL onto"},
     {"wal-dir", 0, CLI_STRING, NULL, "WAL directory (default: inside the data directory)"},
     {.name = NULL},
 };
@@ -42,9 +41,10 @@ struct recover {
     struct utl *u;
     struct buf *error;
     struct offline_member_dirs paths;
-    struct offline_member member;
-    const char *file; /* the snapshot to write; NULL: only inspect */
-    struct wal_replay_result replayed;
+    struct offline_member member; /* only to inspect */
+    const char *file;             /* the snapshot to write; NULL: only inspect */
+    const char *base;             /* --base */
+    struct rescue_report report;
     bool is_json;
 };
 
@@ -177,9 +177,8 @@ static void show_next_steps(struct recover *r)
     struct buf *out = &r->u->out;
     size_t voters = membership_voter_count(&r->member.members);
     buf_append_cstr(
-        out,
-        "\nNothing was changed. This summary does not read all database pages, so it can miss\n"
-        "corruption. Keep the other disks and backups until the recovery has succeeded.\n\n");
+        out, "\nNothing was changed. This summary does not replay the WAL, so it can miss\n"
+             "corruption. Keep the other disks and backups until the recovery has succeeded.\n\n");
     if (voters == 1) {
         buf_append_cstr(out, "This is the only voting member, so it can start without the others.\n"
                              "If it does not start, write its data to a snapshot file:\n\n");
@@ -215,7 +214,8 @@ static void show_next_steps(struct recover *r)
 static void put_directories(const struct recover *r, const char *name, struct buf *out)
 {
     bool has_wal_dir = r->paths.wal_dir[0] != '\0';
-    if (strcmp(name, offline_member_name(&r->member)) != 0) {
+    const struct member *self = membership_find(&r->report.members, r->report.ids.node_id);
+    if (self == NULL || strcmp(name, self->name) != 0) {
         buf_append_cstr(out,
                         " --data-dir \"${DATA_DIR:?set it to the data directory of this member}\"");
         if (has_wal_dir) {
@@ -236,9 +236,9 @@ static int put_command(struct recover *r, struct slice members, const char *name
 {
     struct restore_new_cluster next;
     struct buf point = BUF_INIT;
-    const struct offline_member *s = &r->member;
+    const struct rescue_report *s = &r->report;
     buf_printf(&point, "recovered %" PRIx64 " %" PRIu64 " %" PRIu64, s->ids.cluster_id,
-               s->last.term, s->last.index);
+               s->last_term, s->replayed.all.index);
     int err = restore_new_cluster_init(members, buf_cstr(&point), name, &next, r->error);
     buf_deinit(&point);
     if (err != 0) {
@@ -287,14 +287,46 @@ static int put_commands(struct recover *r, struct buf *out)
     return err;
 }
 
+static const struct {
+    const char *id, *text;
+} bases[] = {
+    [RESCUE_BASE_DATABASE] = {"database", "the member's database and WAL"},
+    [RESCUE_BASE_SNAPSHOT] = {"snapshot", "the snapshot and the WAL"},
+    [RESCUE_BASE_EMPTY] = {"empty", "the WAL, which reaches back to the empty cluster"},
+    [RESCUE_BASE_INTACT_START] = {"intact-start", "the intact start of the database, and the WAL"},
+};
+
+static const char *const verdict_ids[] = {
+    [RESCUE_EXACT] = "exact",
+    [RESCUE_NO_LOSS_DETECTED] = "no-loss-detected",
+    [RESCUE_UNCONFIRMED] = "unconfirmed",
+    [RESCUE_MAY_LACK_WRITES] = "may-lack-writes",
+};
+
+static void show_verdict(struct recover *r)
+{
+    struct rescue_report *report = &r->report;
+    struct buf *out = &r->u->out;
+    buf_printf(out, "Wrote %s: revision %" PRId64 ", %" PRIu64 " keys.\n", r->file,
+               report->replayed.all.revision, report->keys);
+    if (report->damage.len > 0) {
+        buf_printf(out, "database     damaged: %s\n", buf_cstr(&report->damage));
+    }
+    buf_printf(out, "built from   %s\nresult       %s%s up to entry %" PRIu64 "\n",
+               bases[report->base].text, rescue_verdict_text(report->verdict),
+               report->verdict == RESCUE_EXACT ? "" : ";", report->replayed.all.index);
+    if (report->unverified_keys > 0) {
+        buf_printf(out,
+                   "unverified   %" PRIu64 " keys are older than the WAL and have no checksum. To "
+                   "avoid that, give\n             --base a recent snapshot.\n",
+                   report->unverified_keys);
+    }
+}
+
 static void show_certainty(struct recover *r)
 {
     struct buf *out = &r->u->out;
-    int64_t certain = r->replayed.committed.revision, all = r->replayed.all.revision;
-    bool is_partial = r->member.may_lack_writes;
-    buf_printf(out, "%s contains %s data of %s, up to revision %" PRId64 ".\n", r->file,
-               is_partial ? "the readable" : "all", name_of(r), all);
-    show_damage(r);
+    int64_t certain = r->report.replayed.committed.revision, all = r->report.replayed.all.revision;
     if (certain == all) {
         buf_append_cstr(out, "committed    all revisions\n");
         return;
@@ -315,7 +347,7 @@ static void show_preparation(struct recover *r)
                "\nCopy %s to the same path on every machine. On each one, stop the member and\n"
                "move its old data directory%s aside.\n",
                r->file, has_wal_dir ? " and WAL directory" : "");
-    if (r->member.members.count > 1) {
+    if (r->report.members.count > 1) {
         buf_printf(
             out,
             "This disk does not record the directories of the other members. On each of them, "
@@ -333,16 +365,23 @@ static int show_result(struct recover *r)
     struct buf *out = &r->u->out;
     if (r->is_json) {
         buf_append_byte(out, '{');
+        struct rescue_report *report = &r->report;
         put_string(out, "file", r->file);
+        buf_append_byte(out, ',');
+        put_string(out, "damage", buf_cstr(&report->damage));
         buf_printf(out,
-                   ",\"revision\":%" PRId64 ",\"certain_revision\":%" PRId64
-                   ",\"may_lack_writes\":%s,\"restore\":[",
-                   r->replayed.all.revision, r->replayed.committed.revision,
-                   r->member.may_lack_writes ? "true" : "false");
+                   ",\"base\":\"%s\",\"result\":\"%s\",\"index\":%" PRIu64 ",\"keys\":%" PRIu64
+                   ",\"unverified_keys\":%" PRIu64 ",\"revision\":%" PRId64
+                   ",\"certain_revision\":%" PRId64 ",\"may_lack_writes\":%s,\"restore\":[",
+                   bases[report->base].id, verdict_ids[report->verdict], report->replayed.all.index,
+                   report->keys, report->unverified_keys, report->replayed.all.revision,
+                   report->replayed.committed.revision,
+                   report->verdict >= RESCUE_UNCONFIRMED ? "true" : "false");
         int err = put_commands(r, out);
         buf_append_cstr(out, "]}\n");
         return err;
     }
+    show_verdict(r);
     show_certainty(r);
     buf_append_cstr(
         out, "\nIf this member was behind, a continuous backup may be newer. Compare with\n"
@@ -406,15 +445,27 @@ static int output_path_check(struct recover *r)
     return 0;
 }
 
-static int recover_in(struct recover *r, const char *dir)
+static int recover_in(struct recover *r, struct tmpdir *dir)
 {
-    int err = utl_member_replay(r->u->env, &r->paths, &r->member, dir, &r->replayed, r->error);
+    struct rescue_config conf = {
+        .env = r->u->env, .from = r->paths, .to = dir->copy, .repairs = true};
+    struct source base = {0};
+    int err = 0;
+    if (r->base[0] != '\0') {
+        err = source_snapshot_open(&base, conf.env, r->base, dir, r->error);
+        source_reader_close(&base);
+        conf.base = base.file;
+    }
+    if (err == 0) {
+        err = utl_rescue(conf, &r->report, r->error);
+    }
+    source_close(&base);
     if (err != 0) {
         buf_append_cstr(r->error,
                         err == ERR_NO_SPACE ? ". Choose an output file on another disk" : "");
         return err;
     }
-    return snapshot_create(r, dir);
+    return snapshot_create(r, dir->copy);
 }
 
 static int recover(struct recover *r)
@@ -428,10 +479,31 @@ static int recover(struct recover *r)
     buf_printf(&name, "%s.part", r->file);
     err = tmpdir_open(&dir, r->u->env, buf_cstr(&name), r->error);
     if (err == 0) {
-        err = recover_in(r, dir.copy);
+        err = recover_in(r, &dir);
     }
     tmpdir_close(&dir);
     buf_deinit(&name);
+    if (err != 0) {
+        return err;
+    }
+    return show_result(r);
+}
+
+static int inspect(struct recover *r)
+{
+    int err = utl_rescue((struct rescue_config){.env = r->u->env, .from = r->paths}, &r->report,
+                         r->error);
+    if (err != 0) {
+        return err;
+    }
+    err = offline_member_open(&r->paths, &r->member, r->error);
+    if (err == 0 && r->is_json) {
+        show_json(r);
+    } else if (err == 0) {
+        show_summary(r);
+        show_next_steps(r);
+    }
+    offline_member_close(&r->member);
     return err;
 }
 
@@ -459,6 +531,12 @@ static int settings_read(struct recover *r, struct cli_ctx *ctx)
                                             .data_dir = cli_cstr(ctx, ctx->args[0]),
                                             .wal_dir = cli_cstr(ctx, cli_text(ctx, "wal-dir"))};
     r->file = ctx->arg_count == 2 ? cli_cstr(ctx, ctx->args[1]) : NULL;
+    r->base = cli_cstr(ctx, cli_text(ctx, "base"));
+    if (r->base[0] != '\0' && r->file == NULL) {
+        return cli_fail(
+            &u->fail, CLI_RC_BAD_ARGS,
+            "--base requires the name of a snapshot file to create, after the directory");
+    }
     return 0;
 }
 
@@ -471,21 +549,7 @@ int utl_run_recover(struct cli_ctx *ctx)
     if (rc != 0) {
         return rc;
     }
-    int err = offline_member_open(&r.paths, &r.member, r.error);
-    if (err == 0 && r.file != NULL) {
-        err = recover(&r);
-        if (err == 0) {
-            err = show_result(&r);
-        }
-    } else if (err == 0 && r.is_json) {
-        show_json(&r);
-    } else if (err == 0) {
-        show_summary(&r);
-        show_next_steps(&r);
-    }
-    if (offline_member_is_corruption(err)) {
-        buf_append_cstr(r.error, OFFLINE_MEMBER_CORRUPT_ADVICE);
-    }
-    offline_member_close(&r.member);
+    int err = r.file != NULL ? recover(&r) : inspect(&r);
+    rescue_report_deinit(&r.report);
     return err == 0 ? CLI_RC_OK : CLI_RC_ERROR;
 }

@@ -117,12 +117,11 @@ static int fail_system(const char *verb, const char *path, int err, struct buf *
 static int plain_open(struct source *s, struct env_file *file, struct env_disk *disk,
                       const char *name, struct buf *error)
 {
-    bool has_checksum;
-    int err = snapshot_file_inspect(file, name, &has_checksum, error);
+    int err = snapshot_file_inspect(file, name, &s->has_checksum, error);
     if (err != 0) {
         return err;
     }
-    if (has_checksum) {
+    if (s->has_checksum) {
         return open_with_checksum(s, file, disk, name, error);
     }
     log_warn("a member's database file can lack its last writes; its data directory has them",
@@ -159,11 +158,11 @@ static int decompress(struct env *env, struct env_file *from, const char *name, 
 }
 
 static int compressed_open(struct source *s, struct env *env, struct env_file *from,
-                           const char *name, struct buf *error)
+                           const char *name, const struct tmpdir *dir, struct buf *error)
 {
     struct env_file *copy;
     mem_free(s->file);
-    s->file = tmpdir_path(&s->dir, "snapshot.db");
+    s->file = tmpdir_path(dir, "snapshot.db");
     int err = env->disk->ops->open(env->disk, s->file,
                                    ENV_OPEN_READ | ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL,
                                    FILE_MODE, &copy);
@@ -178,8 +177,9 @@ static int compressed_open(struct source *s, struct env *env, struct env_file *f
     return err;
 }
 
-static int file_open(struct source *s, struct env *env, const char *path, const char *tmp,
-                     struct buf *error)
+/* Opens `dir` as `tmp` if a copy is needed and it is not open yet. */
+static int file_open(struct source *s, struct env *env, const char *path, struct tmpdir *dir,
+                     const char *tmp, struct buf *error)
 {
     struct env_file *file;
     size_t error_len = error->len;
@@ -191,9 +191,9 @@ static int file_open(struct source *s, struct env *env, const char *path, const 
     err = plain_open(s, file, env->disk, path, error);
     if (err == ERR_UNSUPPORTED && s->tx == NULL) {
         error->len = error_len;
-        err = tmpdir_open(&s->dir, env, tmp, error);
+        err = dir->copy != NULL ? 0 : tmpdir_open(dir, env, tmp, error);
         if (err == 0) {
-            err = compressed_open(s, env, file, path, error);
+            err = compressed_open(s, env, file, path, dir, error);
         }
     }
     file->ops->close(file);
@@ -207,80 +207,78 @@ struct progress {
     uint64_t logged_ms;
 };
 
-static void on_progress(void *arg, raft_index applied, raft_index last)
+static void on_progress(void *arg, const char *step, uint64_t done, uint64_t total)
 {
     struct progress *p = arg;
-    if (env_mono_ms(p->env) - p->logged_ms >= PROGRESS_MS) {
-        p->logged_ms = env_mono_ms(p->env);
-        log_level_set(LOG_INFO);
-        log_info("replaying the WAL", LOG_U64("index", applied), LOG_U64("last-index", last));
-        log_level_set(LOG_FATAL);
+    if (env_mono_ms(p->env) - p->logged_ms < PROGRESS_MS) {
+        return;
     }
+    p->logged_ms = env_mono_ms(p->env);
+    log_level_set(LOG_INFO);
+    if (total > 0) {
+        log_info(step, LOG_U64("done", done), LOG_U64("total", total));
+    } else {
+        log_info(step, LOG_U64("done", done));
+    }
+    log_level_set(LOG_FATAL);
 }
 
-int utl_member_replay(struct env *env, const struct offline_member_dirs *from,
-                      const struct offline_member *member, const char *to,
-                      struct wal_replay_result *out, struct buf *error)
+static void signals_poll(void *arg)
 {
-    struct buf cause = BUF_INIT;
-    struct progress progress = {env, env_mono_ms(env)};
-    const struct wal_replay_config conf = {
-        .env = env,
-        .data_dir = to,
-        .name = offline_member_name(member),
-        .wait = os_wait(env),
-        .on_progress = on_progress,
-        .arg = &progress,
-    };
-    int err = offline_member_copy(env, from, to, member->log_bytes, os_file_clone, error);
-    if (err != 0) {
-        return err;
-    }
-    log_level_set(LOG_FATAL); /* the temporary member's failure is in `cause` */
-    err = wal_replay_run(&conf, out, &cause);
+    const struct progress *p = arg;
+    os_loop_run_for(p->env, 0);
+}
+
+int utl_rescue(struct rescue_config conf, struct rescue_report *out, struct buf *error)
+{
+    struct progress progress = {conf.env, env_mono_ms(conf.env)};
+    conf.clone = os_file_clone;
+    conf.wait = os_wait(conf.env);
+    conf.on_progress = on_progress;
+    conf.poll = signals_poll;
+    conf.arg = &progress;
+    log_level_set(LOG_FATAL); /* the temporary member's failure is in `error` */
+    int err = rescue_run(&conf, out, error);
     log_level_set(LOG_INFO);
-    if (err != 0) {
-        buf_printf(error, "cannot replay the WAL on the temporary copy in %s: %s", to,
-                   error_cstr(&cause, err));
-    }
-    buf_deinit(&cause);
     return err;
 }
 
 static int directory_open(struct source *s, struct env *env, const char *path, const char *tmp,
                           struct buf *error)
 {
+    int err = tmpdir_open(&s->dir, env, tmp, error);
+    if (err != 0) {
+        return err;
+    }
     char *separate_wal = data_dir_path(path, DATA_DIR_SEPARATE_WAL);
-    const struct offline_member_dirs from = {
-        env->disk, path, env_exists(env->disk, separate_wal) ? separate_wal : ""};
-    struct offline_member member;
-    struct wal_replay_result replayed;
-    int err = offline_member_open(&from, &member, error);
+    const struct rescue_config conf = {
+        .env = env,
+        .from = {env->disk, path, env_exists(env->disk, separate_wal) ? separate_wal : ""},
+        .to = s->dir.copy};
+    struct rescue_report report;
+    err = utl_rescue(conf, &report, error);
     if (err == ERR_NOT_FOUND) {
         buf_append_cstr(error, ".\nWith a separate WAL, first write a snapshot: cairnutl recover "
                                "--wal-dir WAL_DIR DATA_DIR FILE");
+    } else if (err == 0) {
+        s->file = data_dir_path(s->dir.copy, DATA_DIR_DB);
+        s->modified_s = report.last_write_ms / 1000;
+        s->verification = rescue_verdict_text(report.verdict);
+        err = source_reader_open(s, env->disk, path, error);
     }
-    if (err != 0) {
-        goto out;
-    }
-    err = tmpdir_open(&s->dir, env, tmp, error);
-    if (err != 0) {
-        goto out;
-    }
-    err = utl_member_replay(env, &from, &member, s->dir.copy, &replayed, error);
-    if (err != 0) {
-        goto out;
-    }
-    s->file = data_dir_path(s->dir.copy, DATA_DIR_DB);
-    s->modified_s = member.last_write_ms / 1000;
-    err = open_without_checksum(s, env->disk, path, error);
-    if (member.may_lack_writes) {
-        s->verification =
-            "no checksum, and the WAL is damaged: the writes from there on are missing";
-    }
-out:
-    offline_member_close(&member);
+    rescue_report_deinit(&report);
     mem_free(separate_wal);
+    return err;
+}
+
+int source_snapshot_open(struct source *s, struct env *env, const char *path, struct tmpdir *dir,
+                         struct buf *error)
+{
+    int err = file_open(s, env, path, dir, "", error);
+    if (err == 0 && !s->has_checksum) {
+        return error_append(error, ERR_CHECKSUM,
+                            "%s has no checksum. Use a file that `snapshot save` wrote", path);
+    }
     return err;
 }
 
@@ -293,8 +291,8 @@ int source_open(struct source *s, struct env *env, const char *path, const char 
         return fail_system("open the source", path, err, error);
     }
     s->modified_s = st.mtime_ms / 1000;
-    err =
-        st.is_dir ? directory_open(s, env, path, tmp, error) : file_open(s, env, path, tmp, error);
+    err = st.is_dir ? directory_open(s, env, path, tmp, error)
+                    : file_open(s, env, path, &s->dir, tmp, error);
     if (err != 0) {
         return err;
     }

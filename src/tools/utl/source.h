@@ -11,16 +11,16 @@
 #ifndef UTL_SOURCE_H
 #define UTL_SOURCE_H
 
-#include "backup/datadir/offline_member.h"
-#include "driver/wal_replay.h"
 #include "mvcc/offline_reader.h"
 #include "utl/tmpdir.h"
+#include "rescue/rescue.h"
 
 struct source {
     struct mvcc_offline_reader *reader;
     int64_t revision;         /* to read; a caller may lower it */
     const char *verification; /* how far it was verified, as a static phrase */
     int64_t modified_s;       /* Unix time of the input's last change; 0: unknown */
+    bool has_checksum;        /* it is a snapshot file */
     struct tmpdir dir;
     char *file; /* the database that `reader` reads */
     struct bolt_tx *tx;
@@ -30,6 +30,10 @@ struct source {
  * source_close also after a failure. */
 MUST_USE int source_open(struct source *s, struct env *env, const char *path, const char *tmp,
                          struct buf *error);
+/* Like source_open, only for a snapshot with a checksum. s->file is `path`, or a plain copy in
+ * the open `dir`. */
+MUST_USE int source_snapshot_open(struct source *s, struct env *env, const char *path,
+                                  struct tmpdir *dir, struct buf *error);
 /* Opens s->reader on s->file, which the caller verifies. Errors call the file `name`. */
 MUST_USE int source_reader_open(struct source *s, struct env_disk *disk, const char *name,
                                 struct buf *error);
@@ -38,9 +42,7 @@ void source_reader_close(struct source *s);
 /* Closes the database and removes any copy. `s` may be zeroed. */
 void source_close(struct source *s);
 
-/* Copies a stopped member into the data directory `to`, and applies its whole WAL there. */
-MUST_USE int utl_member_replay(struct env *env, const struct offline_member_dirs *from,
-                               const struct offline_member *member, const char *to,
-                               struct wal_replay_result *out, struct buf *error);
+/* Calls rescue_run, with callbacks that log its progress and handle signals. */
+MUST_USE int utl_rescue(struct rescue_config conf, struct rescue_report *out, struct buf *error);
 
 #endif

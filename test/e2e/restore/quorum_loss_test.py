@@ -15,7 +15,7 @@ def test_recover_from_the_surviving_disk(t):
     survivor, revision = lose(c)
     out = utl(t, 'recover', survivor.data_dir)[0]
     assert 'of cluster ' in out and 'm1, m2, m3' in out and 'Nothing was changed' in out, out
-    assert 'does not read all database pages' in out, out
+    assert 'does not replay the WAL' in out, out
     assert 'directories of 2 of the 3 members' in out and 'highest term' in out, out
     assert f'\n  cairnutl recover {survivor.data_dir} recovered.db\n' in out, out
     seen, report = recover(t, survivor.data_dir, t.dir / 'recovered.db')
@@ -122,8 +122,9 @@ def test_invalid_input(t):
             for at in (300, 4096 + 300) if name == 'wal' else (20, 4096 + 20):
                 f.seek(at)
                 f.write(b'\xff' * 8)
-        expect_error(t, 1, f'cannot read the {"WAL" if name == "wal" else "database"}', bad, 'x.db')
-        expect_error(t, 1, '#if-the-surviving-disk-is-corrupt', bad, 'x.db')
+        expect_error(t, 1, f'cannot read the {"WAL" if name == "wal" else "database"}', bad)
+        expect_error(t, 1, 'tries to rebuild the data', bad)
+    assert '1 keys.' in utl(t, 'recover', 'bad-db', 'rebuilt.db')[0]
     assert not list(t.dir.glob('x.db*'))
 
 

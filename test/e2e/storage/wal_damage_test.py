@@ -59,7 +59,7 @@ def test_a_follower_does_not_vote_with_a_shortened_log(t):
     log = damaged.failed_start()
     assert 'although it had been synced' in log and 'replace the member' in log, log[-3000:]
     _, err, rc = recover(t, damaged.data_dir, str(t.dir / 'recovered.db'), ok=False)
-    assert rc == 1 and 'if-the-surviving-disk-is-corrupt' in err, err
+    assert rc == 1 and 'The WAL is damaged at offset' in err, err
     assert segment.read_bytes() == before
     c.wait([leader.start(), stale.start()])
     assert c.json('get', '--prefix', 'k', members=[stale])['count'] == 8
@@ -74,7 +74,7 @@ def test_a_power_cut_of_all_members_is_reported(t):
         tear_with_records_after_it(newest_segment(m.data_dir))
     m = c.members[0]
     out = recover(t, m.data_dir, str(t.dir / 'recovered.db'))[0]
-    assert 'all data' not in out and 'acknowledged writes may be missing' in out, out
+    assert 'all data' not in out and 'the last writes may be missing' in out, out
     assert c.start().json('get', 'a')['count'] == 1
     expect_condition(m, 'wal_records_removed')
     m.kill()

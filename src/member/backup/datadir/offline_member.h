@@ -56,13 +56,6 @@ MUST_USE int offline_member_copy(struct env *env, const struct offline_member_di
                                  struct buf *error);
 
 #define OFFLINE_MEMBER_CORRUPT_ADVICE                                                              \
-    "\nWithout a quorum, see docs/how-to/disaster-recovery.md#if-the-surviving-disk-is-corrupt"
-
-/* Returns true if `err`, from reading a member's files, calls for that advice. */
-static inline bool offline_member_is_corruption(int err)
-{
-    return err == ERR_CORRUPT || err == ERR_CHECKSUM || err == ERR_MALFORMED ||
-           err == ERR_TRUNCATED || err == ERR_VERSION || err == ERR_GAP;
-}
+    "\n`cairnutl recover DATA_DIR FILE` tries to rebuild the data. See docs/how-to/rescue.md"
 
 #endif
