@@ -264,8 +264,9 @@ static int repair(struct rescue *r)
 static int database_verify(struct rescue *r, struct base *out)
 {
     char *dir = data_dir_path(r->conf->from.data_dir, DATA_DIR_SNAP);
-    char *paths[] = {data_dir_db_from_snap(dir), snap_db_path(dir, r->log.snapshot.index)};
-    size_t count = env_exists(r->conf->from.disk, paths[1]) ? 2 : 1;
+    raft_index index = r->log.snapshot.index;
+    char *paths[] = {data_dir_db_from_snap(dir), index > 0 ? snap_db_path(dir, index) : NULL};
+    size_t count = index > 0 && env_exists(r->conf->from.disk, paths[1]) ? 2 : 1;
     int err = 0;
     for (size_t i = 0; err == 0 && i < count; i++) {
         bolt_salvage_close(&r->db);
@@ -275,7 +276,7 @@ static int database_verify(struct rescue *r, struct base *out)
         if (err == 0) {
             err = file_verify(r, &r->db, out, &r->report->damage);
         }
-        if (r->report->damage.len == 0 && out->index >= r->log.snapshot.index) {
+        if (r->report->damage.len == 0 && out->index >= index) {
             break;
         }
     }
