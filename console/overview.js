@@ -46,7 +46,7 @@ function headlineOf(findings) {
   const has = (value) => findings.some((f) => f.severity === value || f.identifier === value);
   if (has('critical')) return ['bad', has('quorum_lost') ? 'Quorum lost' : 'Unhealthy'];
   if (has('warning')) return ['warn', 'Needs attention'];
-  return has('metrics_unavailable') ? ['new', 'Partly checked'] : ['good', 'Healthy'];
+  return has('metrics_unavailable') || has('data_unverified') ? ['new', 'Partly checked'] : ['good', 'Healthy'];
 }
 
 // Returns {at, history, families, own, list, statuses, findings}. Findings have the form of `cairnctl doctor -w json`.
@@ -123,7 +123,7 @@ export class Overview {
       this.context.onResponse();
       this.root.classList.remove('stale');
       this.draw(state);
-      this.drawBackup(families.has('cairn_backup_is_shipping') && await call('cairn/backup').catch(() => ({})));
+      this.drawBackup(families.has('cairn_backup_is_shipping') && await call('cairn/backup').catch(() => ({})), families);
       this.drawCharts();
       await this.costs.refresh();
     } catch (e) {
@@ -293,10 +293,12 @@ export class Overview {
       el('dl', {}, facts.map(([name, value]) => [el('dt', {}, name), el('dd', {}, value)]))]);
   }
 
-  drawBackup(status) {
+  drawBackup(status, families) {
     if (!status) {
-      this.render(this.backup, [], () => [el('h2', {}, 'Backup'), el('p', { class: 'muted' },
-        withCode('Not configured on this member. Set `--backup-to` for continuous backup to a directory or S3.'))]);
+      const text = families.has('cairn_loop_stalls_total')
+        ? 'Not configured on this member. Set `--backup-to` for continuous backup to a directory or S3.'
+        : 'etcd does not report backups. Run `cairnctl snapshot save FILE` regularly, and keep the files on another machine.';
+      this.render(this.backup, text, () => [el('h2', {}, 'Backup'), el('p', { class: 'muted' }, withCode(text))]);
       return;
     }
     const ago = (s) => `${span(Math.max(0, Math.round(status.point_s - s + (status.lag_ms || 0) / 1000)))} ago`;

@@ -42,7 +42,7 @@ def doctor(c, *args, members=None, logins=0):
     """
     members = members or c.members
     before, listed = state(c, members)
-    out, _, rc = c.ctl('doctor', '-w', 'json', *args, members=members[:1], ok=False)
+    out, _, rc = c.ctl('doctor', '--migration', '-w', 'json', *args, members=members[:1], ok=False)
     assert state(c, members) == ([(revision, index + logins, errors) for revision, index, errors in before], listed)
     return summarize(out, rc)
 
@@ -72,7 +72,7 @@ def test_cluster_with_tls_and_authentication(t, version):
     follower = next(m for m in c.members if m is not leader)
     step = report['migration']['next']
     assert QUOTA in step and f'on {leader.name},' not in step and report['migration']['etcd_members'] == 3, report
-    assert f'Migration from etcd to Cairn: {verdict}\n' in c.ctl('doctor', ok=False)[0]
+    assert f'Migration from etcd to Cairn: {verdict}\n' in c.ctl('doctor', '--migration', ok=False)[0]
 
     # The common name of the client certificate is the user for the test's own requests, so they need no login.
     name = t.run(['openssl', 'x509', '-noout', '-subject', '-in', str(c.certs / 'client.crt')])[0].split('=')[-1].strip()
@@ -103,7 +103,7 @@ def test_missing_permission_is_unverified(t, version):
     c.ctl('user', 'add', 'root:secret')
     c.ctl('user', 'grant-role', 'root', 'root')
     c.ctl('auth', 'enable')
-    out, _, rc = c.ctl('doctor', '-w', 'json', ok=False)
+    out, _, rc = c.ctl('doctor', '--migration', '-w', 'json', ok=False)
     verdict, found, report = summarize(out, rc)
     assert (verdict, found) == ('unverified', SETTINGS | {('migration_access_unverified', '')}), report
 

@@ -113,7 +113,7 @@ def test_promoted_learners_are_voters(t, snapshot_count):
 
 
 def findings(c, members):
-    report = json.loads(c.ctl('doctor', '-w', 'json', members=members, ok=False)[0])
+    report = json.loads(c.ctl('doctor', '--migration', '-w', 'json', members=members, ok=False)[0])
     return {f['identifier']: f for f in report['findings']}, report.get('migration', {}).get('verdict')
 
 

@@ -6,6 +6,7 @@
 
 #include <openssl/crypto.h>
 #include <openssl/err.h>
+#include <openssl/x509v3.h>
 
 #include "base/hash.h"
 #include "base/limits.h"
@@ -176,6 +177,22 @@ bool tls_context_verifies(struct tls_context *c)
     bool verifies = s->verifies;
     tls_state_unref(s);
     return verifies;
+}
+
+bool tls_context_has_ca_named(struct tls_context *c, const char *name, bool or_common_name)
+{
+    struct tls_state *s = tls_context_state(c);
+    STACK_OF(X509) *cas =
+        s->verifies && s->has_cas ? X509_STORE_get1_all_certs(tls_state_roots(s)) : NULL;
+    unsigned flags =
+        or_common_name ? X509_CHECK_FLAG_ALWAYS_CHECK_SUBJECT : X509_CHECK_FLAG_NEVER_CHECK_SUBJECT;
+    bool is_found = false;
+    for (int i = 0; !is_found && i < sk_X509_num(cas); i++) {
+        is_found = X509_check_host(sk_X509_value(cas, i), name, 0, flags, NULL) == 1;
+    }
+    sk_X509_pop_free(cas, X509_free);
+    tls_state_unref(s);
+    return is_found;
 }
 
 /* Returns whether a CA of other is a CA of s, or was issued by one. */

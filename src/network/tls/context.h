@@ -74,6 +74,9 @@ void tls_context_unref(struct tls_context *c);
 void tls_context_common_name(struct tls_context *c, struct buf *out);
 /* Returns the expiry of the context's own certificate in Unix seconds, or 0 if there is none. */
 int64_t tls_context_cert_expiry_s(struct tls_context *c);
+/* Returns whether a CA of c has `name` as a DNS name, or with `or_common_name` as its common name.
+ * For diagnostics only: any CA can choose any name. */
+bool tls_context_has_ca_named(struct tls_context *c, const char *name, bool or_common_name);
 /* Returns whether c verifies the other side's certificate. */
 bool tls_context_verifies(struct tls_context *c);
 /* Returns true if `c` may accept certificates that were issued for `other`, which may be NULL:

@@ -417,6 +417,7 @@ static void advice_without_a_quorum_needs_none(void **s)
 static void make_etcd(void)
 {
     make_healthy();
+    state.judges_migration = true;
     for (size_t i = 0; i < state.count; i++) {
         members[i].is_etcd = true;
         members[i].rejected_flags = "";
@@ -449,6 +450,10 @@ static void migration_has_a_verdict_and_a_next_step(void **s)
     expect_migration(DOCTOR_MIGRATION_POSSIBLE, "unavailable while that member restarts");
     members[2].quota_bytes = NAN;
     expect_migration(DOCTOR_MIGRATION_UNVERIFIED, "Check the unverified items");
+    state.data.detail = "m1 lags behind";
+    expect_migration(DOCTOR_MIGRATION_UNVERIFIED, "Check the unverified items");
+    state.data.differs = true;
+    expect_migration(DOCTOR_MIGRATION_BLOCKED, "Resolve data_mismatch,");
     state.is_member_list_missing = true;
     expect_migration(DOCTOR_MIGRATION_UNVERIFIED, "Resolve member_list_unavailable,");
     members[0].minor = 6;
@@ -498,6 +503,27 @@ static void old_patch_release_gets_an_upgrade_advice(void **s)
     expect_migration(DOCTOR_MIGRATION_POSSIBLE, "Check the unverified items");
 }
 
+static void advice_fits_etcd_and_kubeadm(void **s)
+{
+    (void)s;
+    static const char *const cairn_only[] = {"--join", "--from-disk", "member replace",
+                                             "cairnctl pki"};
+    make_etcd();
+    state.judges_migration = false;
+    state.member_list_difference = "";
+    for (size_t i = 0; i < doctor_check_count; i++) {
+        for (size_t k = 0; k < ARRAY_LEN(cairn_only); k++) {
+            assert_false(advice_contains(&doctor_checks[i], cairn_only[k]));
+        }
+    }
+    state.member_list_difference = NULL;
+    state.is_kubeadm = true;
+    members[0].connect_cause = ERR_CERT_EXPIRED;
+    assert_non_null(strstr(doctor_connection_advice(&state, &members[0]), "kubeadm certs renew"));
+    members[1].quota_bytes = 1.5e9;
+    expect("warning quota_mismatch m2\n", 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -515,6 +541,7 @@ int main(void)
         cmocka_unit_test(member_conditions_are_reported),
         cmocka_unit_test(findings_print_as_text_and_json),
         cmocka_unit_test(expired_certificates_print_their_age),
+        cmocka_unit_test(advice_fits_etcd_and_kubeadm),
         cmocka_unit_test(every_template_expands),
         cmocka_unit_test(a_wrong_ca_is_no_lost_quorum),
         cmocka_unit_test(advice_without_a_quorum_needs_none),

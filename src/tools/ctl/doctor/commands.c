@@ -4,6 +4,9 @@
 
 static const struct cli_flag doctor_flags[] = {
     {"bundle", 0, CLI_STRING, NULL, "also write an archive for a bug report to FILE.tar.gz"},
+    {"hash", 0, CLI_BOOL, NULL,
+     "compare the members' hashes at any database size; can delay writes"},
+    {"migration", 0, CLI_BOOL, NULL, "also check whether the etcd members can migrate to Cairn"},
     {.name = NULL},
 };
 
@@ -20,7 +23,11 @@ const struct cli_cmd ctl_doctor_commands[] = {
                "certificates, quota, alarms and the backup. One reachable endpoint is enough, and "
                "no quorum is needed. Each finding links to its entry in "
                "docs/troubleshooting/doctor.md.\n\n"
-               "If a member runs etcd, the report ends with whether the cluster can migrate to "
+               "If a member runs etcd, doctor also compares the members' revisions and hashes. For "
+               "a hash, "
+               "a member reads its whole database, which can delay writes. Above 256 MiB that "
+               "needs --hash.\n\n"
+               "With --migration, the report ends with whether the cluster can migrate to "
                "Cairn, and the next step. doctor changes nothing in the cluster.\n\n"
                "Exit status: 0 for no findings or only notes, 1 for warnings, 2 for critical "
                "findings. With -w json, the findings are printed as one JSON object.\n\n"

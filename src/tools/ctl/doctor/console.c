@@ -41,6 +41,7 @@ struct console {
     struct source source;       /* if it is open, no member is contacted */
     const char *description;    /* of the source, or "" */
     bool writes;
+    struct doctor_data_cache comparison;
 };
 
 struct request {
@@ -394,6 +395,7 @@ static int reports_respond(struct console *s)
     arena_init(&c->cli->arena, 0);
     int rc = doctor_collect(&col, c);
     if (rc == 0) {
+        doctor_compare_data_cached(&col, &s->comparison);
         ctl_clear_failure(c);
         report_encode(s, &col, &json);
         LIST_FOREACH (&s->reports, node) {

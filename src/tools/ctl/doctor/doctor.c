@@ -181,7 +181,7 @@ void doctor_evaluate(const struct doctor_state *s, struct doctor_findings *out)
 {
     out->count = 0;
     run_checks(s, doctor_checks, doctor_check_count, out);
-    if (doctor_etcd_count(s) > 0) {
+    if (s->judges_migration) {
         run_checks(s, doctor_migration_checks, doctor_migration_check_count, out);
     }
     ensure(s->reported != NULL || s->reported_count == 0);
@@ -226,7 +226,15 @@ static bool lacks_quorum(const struct doctor_state *s)
 static void put_replacement(struct buf *out, const struct doctor_state *s,
                             const struct doctor_member *m)
 {
-    for (size_t i = 0; i < s->count && !m->is_etcd; i++) {
+    if (doctor_may_be_etcd(s, m)) { /* `member replace` prints a script for Cairn's unit */
+        buf_printf(
+            out,
+            "run `cairnctl member remove %" PRIx64
+            "`, add it again with `cairnctl member add`, and start it with an empty data directory",
+            m->id);
+        return;
+    }
+    for (size_t i = 0; i < s->count; i++) {
         if (s->members[i].replaces_itself) {
             buf_append_cstr(out,
                             "start it with an empty data directory, so that it replaces itself");
@@ -271,11 +279,7 @@ static void put_placeholder(struct buf *out, const struct doctor_state *s,
     case 'T': condition_expiry_text(out, f->value); break;
     case 'Z': put_replacement(out, s, m); break;
     case 'R': buf_append_cstr(out, m->failure); break;
-    case 'A':
-        buf_append_cstr(out, m->connect_cause == ERR_REFUSED && doctor_etcd_count(s) > 0
-                                 ? "Start the member's service on that machine, such as `etcd`."
-                                 : m->advice);
-        break;
+    case 'A': buf_append_cstr(out, doctor_connection_advice(s, m)); break;
     case 'L': put_lost_disk_advice(out, s, m); break;
     case 'E': buf_append_cstr(out, m->endpoint); break;
     case 'W': buf_append_cstr(out, m->version); break;
@@ -284,6 +288,7 @@ static void put_placeholder(struct buf *out, const struct doctor_state *s,
     case 'I': buf_printf(out, "%" PRIx64, m->id); break;
     case 'X': buf_printf(out, "3.%.0f", doctor_newest_minor(s)); break;
     case 'M': buf_append_cstr(out, s->member_list_difference); break;
+    case 'C': buf_append_cstr(out, s->data.detail != NULL ? s->data.detail : ""); break;
     case 'D': buf_append_cstr(out, s->downgrade); break;
     case 'F': buf_append_cstr(out, m->rejected_flags != NULL ? m->rejected_flags : ""); break;
     case 'U': doctor_put_recommended_release(m, out); break;
@@ -323,7 +328,7 @@ static void expand_template(struct buf *out, const struct doctor_state *s,
 static void expand_remedy(struct buf *out, const struct doctor_state *s,
                           const struct doctor_finding *f)
 {
-    const char *remedy = f->check->remedy;
+    const char *remedy = doctor_remedy(s, f);
     for (size_t id = 0; remedy == NULL; id++) {
         ensure(id < CONDITION_COUNT);
         remedy = is_named(f, conditions[id].name) ? conditions[id].action : NULL;
@@ -496,7 +501,7 @@ void doctor_print(const struct doctor_state *s, const struct doctor_findings *f,
         buf_deinit(&text);
     }
     put_quota(out, s);
-    if (doctor_etcd_count(s) > 0) {
+    if (s->judges_migration) {
         put_migration(out, s, f);
     }
 }
@@ -577,7 +582,7 @@ void doctor_print_json(const struct doctor_state *s, const struct doctor_finding
     }
     buf_append_byte(out, ']');
     put_quota_json(out, s);
-    if (doctor_etcd_count(s) > 0) {
+    if (s->judges_migration) {
         put_migration_json(out, s, f);
     }
     buf_append_cstr(out, "}\n");

@@ -9,7 +9,7 @@
  * themselves are added unless a check has found the same problem. A finding that another one explains is
  * folded into it. Without a quorum, a remedy that needs one is withheld.
  *
- * If the cluster has an etcd member, the checks in doctor_migration.c run too, and the report ends
+ * With `judges_migration`, the checks in doctor_migration.c run too, and the report ends
  * with a verdict on the migration to Cairn.
  *
  * Every finding has an identifier, which is the heading of its entry in DOCTOR_PAGE. A check that
@@ -99,6 +99,12 @@ struct doctor_member {
     const char *rejected_flags;
 };
 
+/* The result of comparing the members' keys and values. */
+struct doctor_data {
+    bool differs;
+    const char *detail; /* the difference, or else what was not compared; NULL for neither */
+};
+
 struct doctor_state {
     const struct doctor_member *members;
     size_t count;
@@ -110,6 +116,9 @@ struct doctor_state {
     bool is_member_list_missing;        /* `members` has only the given endpoints */
     bool is_auth_on;                    /* only determined if is_plain_text */
     bool is_plain_text;                 /* a non-local endpoint has no TLS */
+    bool is_kubeadm;                    /* kubeadm has created the CA */
+    bool judges_migration;              /* requires an etcd member */
+    struct doctor_data data;
     /* Findings that were evaluated elsewhere (backup/uploader/status.h), as rows with
      * is_verbatim. */
     const struct doctor_check *reported;
@@ -158,7 +167,8 @@ struct doctor_check {
      * endpoint, $P its peer URL, $W its version, $X the newest version, and $D the downgrade target.
      * $T is the value as an expiry: "expires in 5 days" or "expired 13 s ago". $F is the member's
      * rejected flags, $U the etcd patch release that it should
-     * reach, $Q the flag that sets the largest quota in the cluster, and $M the difference between the member lists. */
+     * reach, $Q the flag that sets the largest quota in the cluster, and $M the difference between the member lists.
+     * $C is the detail of the data comparison. */
     const char *message;
     const char *remedy;   /* NULL: that of the condition with this identifier */
     bool is_verbatim;     /* the two texts are not templates */
@@ -177,9 +187,19 @@ double doctor_newest_minor(const struct doctor_state *s);
 /* Returns the number of voters, and in *out_responding how many of them responded. */
 size_t doctor_voters(const struct doctor_state *s, size_t *out_responding);
 
+/* ---- advice that depends on the setup (doctor_advice.c) ---- */
+
+/* Returns whether advice for `m`, or with NULL for the cluster, must work with etcd. A member that
+ * did not respond counts as Cairn only if others did, and all of those run Cairn. */
+bool doctor_may_be_etcd(const struct doctor_state *s, const struct doctor_member *m);
+/* Returns the remedy for this setup, in the form of doctor_check.remedy. */
+const char *doctor_remedy(const struct doctor_state *s, const struct doctor_finding *f);
+/* Returns the advice for a member or an endpoint that did not respond. */
+const char *doctor_connection_advice(const struct doctor_state *s, const struct doctor_member *m);
+
 /* ---- migration from etcd (doctor_migration.c) ---- */
 
-/* These checks run only if doctor_etcd_count is not 0. */
+/* These checks run only with `judges_migration`. */
 extern const struct doctor_check doctor_migration_checks[];
 extern const size_t doctor_migration_check_count;
 

@@ -119,8 +119,8 @@ MEASURE(lacks_metrics, m->has_status && !m->has_metrics)
 MEASURE(has_unread_conditions, m->has_unread_conditions)
 MEASURE(is_leaderless, m->has_status && m->leader == 0)
 MEASURE(certificate_left_s, m->certificate_left_s)
-/* With an etcd member, migration_quota reports it. */
-MEASURE(has_smaller_quota, doctor_etcd_count(s) == 0 && doctor_has_smaller_quota(s, m) > 0)
+/* With --migration, migration_quota reports it. */
+MEASURE(has_smaller_quota, !s->judges_migration && doctor_has_smaller_quota(s, m) > 0)
 /* Only etcd counts the whole file. */
 MEASURE(quota_usage,
         m->quota_bytes > 0 ? (m->is_etcd ? m->db_bytes : m->in_use_bytes) / m->quota_bytes : NAN)
@@ -148,6 +148,21 @@ static double is_member_list_missing(const struct doctor_state *s)
 static double has_different_member_lists(const struct doctor_state *s)
 {
     return as_value(s->member_list_difference != NULL);
+}
+
+static double has_different_data(const struct doctor_state *s)
+{
+    return as_value(s->data.differs);
+}
+
+static double has_unverified_data(const struct doctor_state *s)
+{
+    return as_value(!s->data.differs && s->data.detail != NULL);
+}
+
+static double would_migrate_unverified_data(const struct doctor_state *s)
+{
+    return s->judges_migration ? has_unverified_data(s) : 0;
 }
 
 /* While there is a learner, a member is being added or replaced, and the count is temporary. */
@@ -209,6 +224,10 @@ static double are_passwords_unencrypted(const struct doctor_state *s)
     "Delete unneeded keys and run `cairnctl compaction REVISION` (`cairnctl get x -w fields` "     \
     "shows the current revision), or raise --quota-backend-bytes and restart the members one "     \
     "at a time."
+#define NOT_COMPARED "unverified: the members' data was not fully compared: $C"
+#define COMPARE_DATA                                                                               \
+    "When all members serve, run `cairnctl doctor --hash`, with --user root if authentication is " \
+    "enabled. Each member then reads its whole database, which can delay writes."
 #define SET_CLOCK                                                                                  \
     "Certificate checks and log timestamps depend on it. Run `timedatectl set-ntp true` on that "  \
     "machine, and check that it reaches a time server."
@@ -228,6 +247,17 @@ const struct doctor_check doctor_checks[] = {
                "not stop, add, promote or migrate a member. Save a snapshot from each member, then "
                "follow "
                "the link."},
+    {"data-comparison", DOCTOR_CRITICAL, "data_mismatch", .measure_cluster = has_different_data,
+     .message = "the members hold different data: $C",
+     .remedy =
+         "Clients get different results from different members. Save a snapshot from each member, "
+         "and decide which has the right data. Then replace the wrong member, or restore the same "
+         "snapshot on all."},
+    {"data-comparison", DOCTOR_WARNING, "data_unverified",
+     .measure_cluster = would_migrate_unverified_data, .migration = DOCTOR_MIGRATION_UNVERIFIED,
+     .message = NOT_COMPARED, .remedy = COMPARE_DATA},
+    {"data-comparison", DOCTOR_NOTE, "data_unverified", .measure_cluster = has_unverified_data,
+     .message = NOT_COMPARED, .remedy = COMPARE_DATA},
     {"restore", DOCTOR_CRITICAL, "restore_in_progress", .measure_member = is_restoring,
      .message = "$E does not serve yet, because a restore is in progress: $R",
      .remedy = "Leave it running, and follow the advice in its reason."},

@@ -124,6 +124,12 @@ int ctl_run_doctor(struct cli_ctx *ctx)
         return rc;
     }
     rc = doctor_collect(&collector, c);
+    if (rc == 0) {
+        doctor_compare_data(&collector, cli_bool(ctx, "hash"));
+        if (cli_bool(ctx, "migration")) {
+            doctor_collect_migration(&collector);
+        }
+    }
     buf_clear(&c->advice); /* the findings include it */
     if (rc == 0) {
         doctor_evaluate(&collector.state, &findings);

@@ -315,7 +315,7 @@ static bool fetch_members(struct doctor_collector *col, Etcdserverpb__MemberList
     return has_list;
 }
 
-static struct doctor_probe *probe_of_member(struct doctor_collector *col, uint64_t id)
+struct doctor_probe *doctor_probe_of(struct doctor_collector *col, uint64_t id)
 {
     for (size_t i = 0; i < col->probe_count; i++) {
         if (col->probes[i].status != NULL && col->probes[i].status->header->member_id == id) {
@@ -394,7 +394,7 @@ static void client_urls_of(struct ctl *c, const Etcdserverpb__Member *member, st
 static void add_member(struct doctor_collector *col, const Etcdserverpb__Member *member)
 {
     struct doctor_member *m = &col->members[col->state.count++];
-    struct doctor_probe *s = probe_of_member(col, member->id);
+    struct doctor_probe *s = doctor_probe_of(col, member->id);
     struct strv client_urls = {0};
     if (s == NULL) {
         client_urls_of(col->c, member, &client_urls);
@@ -513,7 +513,7 @@ static void collect_lag(struct doctor_collector *col)
         newest = st != NULL && st->raftappliedindex > newest ? st->raftappliedindex : newest;
     }
     for (size_t i = 0; i < col->state.count; i++) {
-        struct doctor_probe *s = probe_of_member(col, col->members[i].id);
+        struct doctor_probe *s = doctor_probe_of(col, col->members[i].id);
         const Etcdserverpb__StatusResponse *now =
             s == NULL ? NULL : doctor_fetch_status(col->c, s->client);
         if (now != NULL) {
@@ -529,7 +529,7 @@ static void collect_lag(struct doctor_collector *col)
  * method, so its absence identifies etcd. */
 static void collect_version(struct doctor_collector *col, struct doctor_member *m)
 {
-    struct doctor_probe *probe = probe_of_member(col, m->id);
+    struct doctor_probe *probe = doctor_probe_of(col, m->id);
     struct buf reply = BUF_INIT;
     struct ctl_versions versions;
     if (probe == NULL) {
@@ -580,10 +580,11 @@ static void collect_etcd_settings(struct ctl *c, struct doctor_probe *s, struct 
     }
 }
 
-static void collect_etcd_members(struct doctor_collector *col)
+void doctor_collect_migration(struct doctor_collector *col)
 {
+    col->state.judges_migration = doctor_etcd_count(&col->state) > 0;
     for (size_t i = 0; i < col->state.count; i++) {
-        struct doctor_probe *s = probe_of_member(col, col->members[i].id);
+        struct doctor_probe *s = doctor_probe_of(col, col->members[i].id);
         if (s != NULL && col->members[i].is_etcd) {
             collect_etcd_settings(col->c, s, &col->members[i]);
         }
@@ -700,6 +701,21 @@ static void collect_alarms(struct doctor_collector *col)
     }
 }
 
+/* Uses the client's own files, because an expired certificate prevents a handshake. Other installers
+ * name their CA etcd-ca too. kubeadm repeats that as a DNS name, except in old releases. */
+static bool is_kubeadm(struct tls_context *tls)
+{
+    if (tls == NULL) {
+        return false;
+    }
+    struct buf name = BUF_INIT;
+    tls_context_common_name(tls, &name);
+    bool is_its_client = slice_equal_cstr(buf_slice(&name), "kube-etcd-healthcheck-client") ||
+                         slice_equal_cstr(buf_slice(&name), "kube-apiserver-etcd-client");
+    buf_deinit(&name);
+    return tls_context_has_ca_named(tls, "etcd-ca", is_its_client);
+}
+
 int doctor_collect(struct doctor_collector *col, struct ctl *c)
 {
     double now_s = (double)wall_ns(c) / 1e9;
@@ -727,7 +743,7 @@ int doctor_collect(struct doctor_collector *col, struct ctl *c)
         }
     }
     for (size_t i = 0; i < col->state.count; i++) {
-        struct doctor_probe *s = probe_of_member(col, col->members[i].id);
+        struct doctor_probe *s = doctor_probe_of(col, col->members[i].id);
         if (s != NULL) {
             status_facts(s, now_s, &col->members[i]);
             collect_conditions(c, s->client, &col->members[i]);
@@ -736,11 +752,11 @@ int doctor_collect(struct doctor_collector *col, struct ctl *c)
     collect_alarms(col);
     collect_versions(col);
     collect_backup(col);
-    collect_etcd_members(col);
     collect_auth(col);
     collect_downgrade(col);
     collect_lag(col);
     col->state.member_list_difference = doctor_compare_member_lists(col);
+    col->state.is_kubeadm = is_kubeadm(c->tls.context);
     int64_t end_s = c->tls.context == NULL ? 0 : tls_context_cert_expiry_s(c->tls.context);
     col->state.certificate_left_s = end_s == 0 ? NAN : (double)end_s - now_s;
     return 0;

@@ -53,13 +53,34 @@ struct doctor_collector {
 /* Initializes the collector and fills its `state`. The settings must be loaded. Returns an exit
  * status, with ctl.fail set, only for invalid flags or files. */
 MUST_USE int doctor_collect(struct doctor_collector *col, struct ctl *c);
+/* Adds the facts for the verdict on a migration, and enables it if a member runs etcd. */
+void doctor_collect_migration(struct doctor_collector *col);
 /* Requests `path` from the probe's endpoint, like ctl_http_get. The status is 0 without a response. */
 struct net_response doctor_http_get(struct ctl *c, struct doctor_probe *s, const char *path);
 /* Closes the clients. Also required after a failure. */
 void doctor_collector_deinit(struct doctor_collector *col);
 
-/* ---- shared with doctor_member_lists.c ---- */
+/* ---- comparing the members' data (doctor_data.c); call these after doctor_collect ---- */
 
+/* Sets state.data. Each member reads its whole database, usually once and at most four times. Unless
+ * `is_forced`, it skips a cluster without etcd members, and does not hash a large database. */
+void doctor_compare_data(struct doctor_collector *col, bool is_forced);
+
+/* The last comparison of a caller that polls. Zero-initialize it. */
+struct doctor_data_cache {
+    uint64_t at_ms, fingerprint;
+    bool differs;
+    char detail[1024];
+};
+
+/* Like doctor_compare_data, but at most every 10 minutes. After a change of the members or the leader
+ * the limit is 1 minute, and an earlier pass no longer counts. state.data may point into `cache`. */
+void doctor_compare_data_cached(struct doctor_collector *col, struct doctor_data_cache *cache);
+
+/* ---- shared with doctor_member_lists.c and doctor_data.c ---- */
+
+/* Returns the probe to which this member responded, or NULL. */
+struct doctor_probe *doctor_probe_of(struct doctor_collector *col, uint64_t id);
 /* Returns the endpoint's status, or NULL if the request failed. */
 const Etcdserverpb__StatusResponse *doctor_fetch_status(struct ctl *c, struct client *client);
 /* Returns a description of how the member lists of the probed endpoints differ, or NULL if they are

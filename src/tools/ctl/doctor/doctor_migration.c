@@ -172,8 +172,8 @@ const struct doctor_check doctor_migration_checks[] = {
      .measure_member = is_denied,
      .message = "unverified: $E runs etcd and denies access, so its version, settings and quota "
                 "were not checked",
-     .remedy =
-         "Run `cairnctl doctor` again with --user root, or with the certificate of that user."},
+     .remedy = "Run `cairnctl doctor --migration` again with --user root, or with the certificate "
+               "of that user."},
     {"migration-version", DOCTOR_WARNING, "migration_version", BLOCKS, .measure_member = is_too_old,
      .message = "runs etcd $W, which cannot share a cluster with Cairn",
      .remedy = "Upgrade the cluster to etcd 3.5, one minor version at a time."},
@@ -298,7 +298,7 @@ void doctor_migration_next_step(const struct doctor_state *s, const struct docto
     if (verdict == DOCTOR_MIGRATION_BLOCKED || next == NULL || s->is_member_list_missing) {
         buf_append_cstr(out, "Resolve ");
         put_identifiers(f, verdict, out);
-        buf_append_cstr(out, ", and run `cairnctl doctor` again.");
+        buf_append_cstr(out, ", and run `cairnctl doctor --migration` again.");
         return;
     }
     put_upgrade_advice(s, out);

@@ -14,6 +14,6 @@ console_def = custom_target('web_console', output: 'console.def', capture: true,
 ctl_doctor_deps = [ctl_backup_dep]
 ctl_doctor_lib = static_library('cairn_ctl_doctor',
   files('bundle.c', 'commands.c', 'console.c', 'console_assets.c', 'doctor.c', 'doctor_checks.c', 'doctor_cmd.c',
-    'doctor_collect.c', 'doctor_etcd.c', 'doctor_member_lists.c', 'doctor_migration.c'),
+    'doctor_advice.c', 'doctor_collect.c', 'doctor_data.c', 'doctor_etcd.c', 'doctor_member_lists.c', 'doctor_migration.c'),
   console_def, include_directories: inc, dependencies: ctl_doctor_deps)
 ctl_doctor_dep = declare_dependency(link_with: ctl_doctor_lib, include_directories: inc, dependencies: ctl_doctor_deps)
