@@ -41,7 +41,7 @@ def test_every_kind_of_source(t):
     for source in ('s.db', 's.gz', 's.db.zst', url, 'plain', s.data_dir):
         get = ['get', '--source', source, '/', '--prefix', '--print-value-only']
         out, err, _ = ctl(t, *get)
-        assert out == 'new\n' and f'revision {revision}, 1 keys' in err and ('no checksum' in err) == (source in ('plain', s.data_dir)), err
+        assert out == 'new\n' and f'revision {revision}, 1 keys' in err and ('no checksum' in err) == (source == 'plain'), err
         assert ctl(t, *get, f'--rev={revision - 1}')[0] == 'old\n'
         assert 'LARGEST NAMESPACES' in ctl(t, 'top', '--source', source)[0]
     assert files() == before
