@@ -16,6 +16,7 @@ enum {
     CLI_RC_INVALID_INPUT = 3,
     CLI_RC_BAD_FEATURE = 4,
     CLI_RC_INTERRUPTED = 5,
+    CLI_RC_COMMANDS_PRINTED = 10, /* Cairn's own: `restore` has changed nothing yet */
     CLI_RC_BAD_ARGS = 128,
 };
 

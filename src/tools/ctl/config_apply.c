@@ -15,11 +15,9 @@
 #include "base/gocompat.h"
 #include "ctl/config_file.h"
 #include "ctl/ctl.h"
-#include "ctl/service.h"
-#include "membership/join_list.h"
+#include "ctl/local_member.h"
 #include "os/os.h"
 #include "os/user_file.h"
-#include "ctl/settings.h"
 #include "tls/pki.h"
 #include "tls/texts.h"
 
@@ -294,24 +292,7 @@ static int with_file(struct ctl *c,
     return rc;
 }
 
-/* ---- an installed member ---- */
-
-/* Members that set their own client URLs normally all use the same port. */
-static void member_endpoints(struct ctl *c, struct slice settings, const struct join_list *list,
-                             struct ctl_config *out)
-{
-    struct slice urls = member_settings_find(settings, "ETCD_ADVERTISE_CLIENT_URLS");
-    const char *port = strrchr(
-        ctl_cstr(c,
-                 urls.len > 0 ? urls : member_settings_find(settings, "ETCD_LISTEN_CLIENT_URLS")),
-        ':');
-    out->endpoints = arena_alloc(&c->cli->arena, list->count * sizeof(*out->endpoints));
-    for (const struct join_entry *e = list->items; e < list->items + list->count; e++) {
-        out->endpoints[out->endpoint_count++] =
-            slice_cstr(port != NULL ? ctl_format(c, "https://%s%s", e->host, port)
-                                    : ctl_format(c, "https://%s:%u", e->host, e->client_port));
-    }
-}
+/* ---- this machine's member ---- */
 
 int ctl_act_as_root(struct ctl *c, const char *dir)
 {
@@ -348,32 +329,88 @@ out:
 }
 
 /* root can read the member's CA key anyway, so the certificate grants it nothing new. */
+static int use_installed(struct ctl *c, const struct local_member *m,
+                         const struct ctl_config *config)
+{
+    int rc = use_file(c, m->origin, config);
+    if (rc != 0 || !are_endpoints_listed(c, config) || is_identity_given(c) ||
+        is_given(c, "password")) {
+        return rc;
+    }
+    return ctl_act_as_root(c, ctl_cstr(c, slice_cstr(local_member_setting(m, "CAIRN_PKI_DIR"))));
+}
+
+/* A login adds to the certificate, without which the server accepts no connection. */
+static void use_other(struct ctl *c, const struct local_member *m, const struct ctl_config *config)
+{
+    struct cli_value *endpoints = cli_value_find(c->cli, "endpoints");
+    endpoints->list = config->endpoints;
+    endpoints->list_count = config->endpoint_count;
+    set_flag(c, "cacert", config->cacert);
+    set_flag(c, "cert", config->cert);
+    set_flag(c, "key", config->key);
+    buf_printf(&c->err, "Using the member at %s from %s\n", ctl_cstr(c, config->endpoints[0]),
+               m->origin);
+    ctl_flush(c);
+}
+
+int ctl_use_local_member(struct ctl *c, const struct local_member *m)
+{
+    struct ctl_config config = {0};
+    int rc = local_member_client(c, m, &config);
+    if (rc == 0) {
+        use_other(c, m, &config);
+    }
+    return rc;
+}
+
+/* An empty variable counts, as in is_identity_given. */
+static bool has_connection_setting(struct ctl *c)
+{
+    static const char *const variables[] = {"ETCDCTL_ENDPOINTS", "ETCDCTL_DISCOVERY_SRV",
+                                            "ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY"};
+    for (size_t i = 0; i < ARRAY_LEN(variables); i++) {
+        if (os_getenv(variables[i]) != NULL) {
+            return true;
+        }
+    }
+    return is_cluster_given(c) || is_given(c, "cert") || is_given(c, "key") ||
+           (is_identity_given(c) && cli_text(c->cli, "user").len == 0);
+}
+
+/* Unusable settings leave the default endpoint, which is on this machine too. */
+static int use_found(struct ctl *c, struct local_member *m)
+{
+    struct ctl_config config = {0};
+    if (local_member_load(c, m) != 0 || local_member_client(c, m, &config) != 0) {
+        buf_printf(&c->config_note, "Configuration file: %s (not used: %s)\n", m->origin,
+                   buf_cstr(&c->fail.text));
+        ctl_clear_failure(c);
+        return 0;
+    }
+    if (m->kind == LOCAL_INSTALLED) {
+        return use_installed(c, m, &config);
+    }
+    use_other(c, m, &config);
+    return 0;
+}
+
 static int use_member(struct ctl *c)
 {
-    struct buf text = BUF_INIT, error = BUF_INIT;
-    struct join_list list = {0};
-    struct ctl_config config = {0};
-    int rc = ctl_service_file_read(c, MEMBER_SETTINGS_FILE, &text);
-    member_settings_unfold(&text);
-    const char *dir = ctl_cstr(c, member_settings_find(buf_slice(&text), "CAIRN_PKI_DIR"));
-    if (rc == 0 && dir[0] != '\0' &&
-        join_list_parse(ctl_cstr(c, member_settings_find(buf_slice(&text), "CAIRN_JOIN")), &list,
-                        &error) == 0) {
-        member_endpoints(c, buf_slice(&text), &list, &config);
-        join_list_deinit(&list);
-        config.cacert = ctl_format(c, "%s/ca.crt", dir);
-        rc = use_file(c, MEMBER_SETTINGS_FILE, &config);
-    } else if (error.len > 0) {
-        buf_printf(&c->config_note,
-                   "Configuration file: " MEMBER_SETTINGS_FILE " (not used: CAIRN_JOIN: %s)\n",
-                   buf_cstr(&error));
+    struct local_member m = {0};
+    int rc = 0;
+    if (has_connection_setting(c)) {
+        local_member_find_installed(c, &m);
+    } else {
+        rc = local_member_find(c, false, &m);
     }
-    if (rc == 0 && config.cacert != NULL && are_endpoints_listed(c, &config) &&
-        !is_identity_given(c) && !is_given(c, "password")) {
-        rc = ctl_act_as_root(c, dir);
+    if (rc != 0) {
+        buf_append_cstr(&c->advice, "  Choose one with --endpoints and its TLS flags, or with a "
+                                    "file. See docs/how-to/configure-cairnctl.md\n");
+    } else if (m.kind != LOCAL_NONE) {
+        rc = use_found(c, &m);
     }
-    buf_wipe(&text);
-    buf_deinit(&error);
+    local_member_deinit(&m);
     return rc;
 }
 

@@ -8,7 +8,7 @@
 #include "cli/compat_mode.h"
 #include "config/sources.h"
 #include "os/os.h"
-#include "ctl/settings.h"
+#include "utl/settings.h"
 #include "tls/pki.h"
 
 #define PRINT_VARIABLES "/usr/bin/env -0"
@@ -83,6 +83,22 @@ int ctl_directory_owner(struct ctl *c, const char *path, struct os_owner *out)
     return 0;
 }
 
+int ctl_require_root_only(struct ctl *c, const char *reader, const char *path)
+{
+    struct os_owner owner;
+    if (path[0] != '/') {
+        return cli_fail(&c->fail, CLI_RC_ERROR, "%s reads \"%s\", which is no absolute path",
+                        reader, path);
+    }
+    if (os_path_owner(path, &owner) == 0 && owner.is_root_only) {
+        return 0;
+    }
+    return cli_fail(&c->fail, CLI_RC_ERROR,
+                    "%s reads %s, which a user other than root can change. Review its content, and "
+                    "let only root write to it and its directories; `namei -l %s` shows them",
+                    reader, path, path);
+}
+
 /* ---- asking systemd ---- */
 
 /* Returns the value if `assignment` has the form NAME=VALUE with this name, and otherwise NULL. */
@@ -104,8 +120,7 @@ const char *ctl_service_value(const struct strv *assignments, const char *name)
     return "";
 }
 
-/* Returns true if the program has succeeded. Otherwise `output` has the reason. */
-static bool program_run(const struct strv *words, struct buf *output)
+bool ctl_program_run(const struct strv *words, struct buf *output)
 {
     char **argv = mem_zalloc((words->count + 1) * sizeof(*argv));
     struct os_exit status = {0};
@@ -123,12 +138,14 @@ static bool is_installed(const struct service_unit *u)
     return strcmp(ctl_service_value(&u->properties, "LoadState"), "loaded") == 0;
 }
 
-bool ctl_service_find(struct service_unit *u)
+bool ctl_service_find(const char *name, struct service_unit *u)
 {
     struct strv words = {0};
     struct buf output = BUF_INIT;
-    strv_split(&words, "systemctl show cairn.service", ' ');
-    if (program_run(&words, &output)) {
+    strv_split(&words, "systemctl show", ' ');
+    strv_add(&words, slice_cstr(name));
+    u->name = name;
+    if (ctl_program_run(&words, &output)) {
         strv_split(&u->properties, buf_cstr(&output), '\n');
     }
     strv_deinit(&words);
@@ -153,14 +170,9 @@ static int file_options_add(struct ctl *c, const struct service_unit *u, struct 
             continue;
         }
         const char *path = ctl_cstr(c, slice_make(file, (size_t)(end - file)));
-        struct os_owner owner;
-        if (os_path_owner(path, &owner) != 0 || !owner.is_root_only) {
-            return cli_fail(
-                &c->fail, CLI_RC_ERROR,
-                "cairn.service reads %s, which a user other than root can change. Review "
-                "its content, and let only root write to it and its directories; "
-                "`namei -l %s` shows them",
-                path, path);
+        int rc = ctl_require_root_only(c, u->name, path);
+        if (rc != 0) {
+            return rc;
         }
         const char *prefix = strcmp(end, " (ignore_errors=yes)") == 0 ? "-" : "";
         strv_add(options,
@@ -208,10 +220,10 @@ static int transient_run(struct ctl *c, const struct strv *options, const char *
         strv_add(&words, slice_cstr(options->items[i]));
     }
     strv_split(&words, command, ' ');
-    if (!program_run(&words, &cause) ||
+    if (!ctl_program_run(&words, &cause) ||
         env_read_file(c->env->disk, file, MEMBER_SETTINGS_BYTES_MAX, &text) != 0) {
         rc = cli_fail(&c->fail, CLI_RC_ERROR,
-                      "systemd-run cannot evaluate the settings of cairn.service. Check that its "
+                      "systemd-run cannot evaluate the settings of the service. Check that its "
                       "environment files exist: %s",
                       ctl_cstr(c, gocompat_trim(buf_slice(&cause))));
     }
@@ -239,8 +251,7 @@ int ctl_service_file_variables(struct ctl *c, const struct service_unit *u, stru
 
 /* ---- the command line of the unit ---- */
 
-/* Returns the variable of a flag, which keeps its spelling. */
-static const char *variable_of_flag(struct ctl *c, const char *word)
+const char *ctl_variable_of_flag(struct ctl *c, const char *word)
 {
     struct buf name = BUF_INIT;
     enum flag_id id;
@@ -261,7 +272,7 @@ static void flags_to_variables(struct ctl *c, struct flags *f, const struct strv
 {
     struct buf ignored = BUF_INIT;
     for (size_t i = 1; i < words->count && strcmp(words->items[i], "--") != 0; i++) {
-        const char *variable = variable_of_flag(c, words->items[i]);
+        const char *variable = ctl_variable_of_flag(c, words->items[i]);
         const char *equals = strchr(words->items[i], '='), *value = "true";
         if (equals != NULL) {
             value = equals + 1;
@@ -274,6 +285,24 @@ static void flags_to_variables(struct ctl *c, struct flags *f, const struct strv
         strv_add(out, slice_cstr(ctl_format(c, "%s=%s", variable, value)));
     }
     buf_deinit(&ignored);
+}
+
+/* systemd shows no quotes, so all words up to the next flag are the value. */
+void ctl_variables_of_any_flags(struct ctl *c, const struct strv *words, struct strv *out)
+{
+    for (size_t i = 0; i < words->count; i++) {
+        const char *word = words->items[i], *value = strchr(word, '=');
+        if (word[0] != '-') {
+            continue;
+        }
+        while (i + 1 < words->count && words->items[i + 1][0] != '-') {
+            const char *next = words->items[++i];
+            value =
+                value == NULL ? ctl_format(c, "=%s", next) : ctl_format(c, "%s %s", value, next);
+        }
+        strv_add(out, slice_cstr(ctl_format(c, "%s%s", ctl_variable_of_flag(c, word),
+                                            value != NULL ? value : "=true")));
+    }
 }
 
 /* With a configuration file, the server ignores its other flags. */
@@ -307,7 +336,7 @@ static int command_line_load(struct ctl *c, struct service_unit *u, const struct
     const char *start = strstr(ctl_service_value(&u->properties, "ExecStart"), "argv[]=");
     const char *end = start == NULL ? NULL : strstr(start, " ; ignore_errors=");
     if (end == NULL) {
-        return cli_fail(&c->fail, CLI_RC_ERROR, "systemd shows no ExecStart for cairn.service");
+        return cli_fail(&c->fail, CLI_RC_ERROR, "systemd shows no ExecStart for %s", u->name);
     }
     start += strlen("argv[]=");
     const char *line = ctl_cstr(c, slice_make(start, (size_t)(end - start)));
@@ -315,21 +344,24 @@ static int command_line_load(struct ctl *c, struct service_unit *u, const struct
     const char *program = strrchr(path, '/') + 1;
     if (strcmp(program, "cairn") != 0 && strcmp(program, "etcd") != 0) {
         return cli_fail(&c->fail, CLI_RC_ERROR,
-                        "cairn.service runs %s, so the server's settings are unknown. Make its "
-                        "ExecStart run cairn itself",
-                        path + 1);
+                        "%s runs %s, so the server's settings are unknown. Make its "
+                        "ExecStart run cairn or etcd itself",
+                        u->name, path + 1);
     }
     if (strstr(line, "_DIRECTORY") != NULL) {
         return cli_fail(&c->fail, CLI_RC_ERROR,
-                        "ExecStart of cairn.service has a variable such as STATE_DIRECTORY, which "
-                        "exists only inside that unit. Replace it with the path");
+                        "ExecStart of %s has a variable such as STATE_DIRECTORY, which "
+                        "exists only inside that unit. Replace it with the path",
+                        u->name);
     }
     if (strchr(line, ' ') == NULL) {
         return 0;
     }
     struct strv words = {0};
     int rc = transient_run(c, options, ctl_format(c, "%s %s", PRINT_ARGUMENTS, line), &words);
-    if (rc == 0) {
+    if (rc == 0 && u->accepts_any_flags) {
+        ctl_variables_of_any_flags(c, &words, &u->variables);
+    } else if (rc == 0) {
         rc = command_line_apply(c, &words, &u->variables);
     }
     strv_deinit(&words);
@@ -348,9 +380,9 @@ int ctl_service_load(struct ctl *c, struct service_unit *u)
                         "this command reads the settings of cairn.service. Run it as root");
     }
     if (strcmp(ctl_service_value(&u->properties, "NeedDaemonReload"), "yes") == 0) {
-        return cli_fail(
-            &c->fail, CLI_RC_ERROR,
-            "the files of cairn.service have changed. Run `systemctl daemon-reload` first");
+        return cli_fail(&c->fail, CLI_RC_ERROR,
+                        "the files of %s have changed. Run `systemctl daemon-reload` first",
+                        u->name);
     }
     struct strv options = {0};
     list_option_add(u, "Environment", &options);

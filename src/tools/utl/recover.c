@@ -21,6 +21,7 @@
 #include "backup/datadir/new_cluster.h"
 #include "utl/tmpdir.h"
 #include "utl/source.h"
+#include "utl/restore_command.h"
 
 enum {
     /* above any revision that a client can have seen; see
@@ -49,32 +50,6 @@ struct recover {
 };
 
 /* ---- formatting ---- */
-
-/* Appends `word`, quoted for a shell if necessary. */
-static void put_shell_word(struct buf *out, const char *word)
-{
-    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
-                                "-_./:=,+@%[]";
-    if (word[0] != '\0' && word[strspn(word, plain)] == '\0') {
-        buf_append_cstr(out, word);
-        return;
-    }
-    buf_append_byte(out, '\'');
-    for (const char *c = word; *c != '\0'; c++) {
-        if (*c == '\'') {
-            buf_append_cstr(out, "'\\''");
-        } else {
-            buf_append_byte(out, (uint8_t)*c);
-        }
-    }
-    buf_append_byte(out, '\'');
-}
-
-static void put_flag(struct buf *out, const char *flag, const char *value)
-{
-    buf_printf(out, " %s ", flag);
-    put_shell_word(out, value);
-}
 
 static void put_string(struct buf *out, const char *key, const char *value)
 {
@@ -200,10 +175,10 @@ static void show_next_steps(struct recover *r)
     buf_printf(out, "  %s recover", r->u->cli->app->name);
     /* NOLINTNEXTLINE(clang-analyzer-core.NullDereference): cli_fail never returns 0. */
     if (r->paths.wal_dir[0] != '\0') {
-        put_flag(out, "--wal-dir", r->paths.wal_dir);
+        shell_flag_append(out, "--wal-dir", r->paths.wal_dir);
     }
     buf_append_byte(out, ' ');
-    put_shell_word(out, r->paths.data_dir);
+    shell_word_append(out, r->paths.data_dir);
     buf_append_cstr(out, " recovered.db\n");
 }
 
@@ -224,9 +199,9 @@ static void put_directories(const struct recover *r, const char *name, struct bu
         }
         return;
     }
-    put_flag(out, "--data-dir", r->paths.data_dir);
+    shell_flag_append(out, "--data-dir", r->paths.data_dir);
     if (has_wal_dir) {
-        put_flag(out, "--wal-dir", r->paths.wal_dir);
+        shell_flag_append(out, "--wal-dir", r->paths.wal_dir);
     }
 }
 
@@ -244,14 +219,14 @@ static int put_command(struct recover *r, struct slice members, const char *name
     if (err != 0) {
         return err;
     }
-    buf_printf(out, "%s snapshot restore ", r->u->cli->app->name);
-    put_shell_word(out, r->file);
-    put_flag(out, "--name", name);
-    put_directories(r, name, out);
-    put_flag(out, "--initial-cluster", buf_cstr(&next.members));
-    put_flag(out, "--initial-cluster-token", buf_cstr(&next.token));
-    put_flag(out, "--initial-advertise-peer-urls", buf_cstr(&next.urls));
-    buf_printf(out, " --bump-revision %d --mark-compacted", REVISION_BUMP);
+    const struct restore_command command = {r->u->cli->app->name, r->file, buf_cstr(&next.members),
+                                            buf_cstr(&next.token), REVISION_BUMP};
+    struct buf flags = BUF_INIT;
+    shell_flag_append(&flags, "--name", name);
+    put_directories(r, name, &flags);
+    shell_flag_append(&flags, "--initial-advertise-peer-urls", buf_cstr(&next.urls));
+    restore_command_append(out, &command, buf_cstr(&flags));
+    buf_deinit(&flags);
     restore_new_cluster_deinit(&next);
     return 0;
 }
@@ -278,7 +253,9 @@ static int put_commands(struct recover *r, struct buf *out)
             put_string(out, "command", buf_cstr(&command));
             buf_append_byte(out, '}');
         } else {
-            buf_printf(out, "on %s:\n  %s\n", name, buf_cstr(&command));
+            buf_append_cstr(out, "on ");
+            shell_word_append(out, name);
+            buf_printf(out, ":\n  %s\n", buf_cstr(&command));
         }
         buf_deinit(&command);
     }
@@ -343,8 +320,12 @@ static void show_preparation(struct recover *r)
 {
     struct buf *out = &r->u->out;
     bool has_wal_dir = r->paths.wal_dir[0] != '\0';
+    buf_append_cstr(out,
+                    "\nWith systemd or kubeadm, continue as root with:\n\n  cairnctl restore ");
+    shell_word_append(out, r->file);
     buf_printf(out,
-               "\nCopy %s to the same path on every machine. On each one, stop the member and\n"
+               "\n\nOtherwise copy %s to the same path on every machine. On each one, stop the "
+               "member and\n"
                "move its old data directory%s aside.\n",
                r->file, has_wal_dir ? " and WAL directory" : "");
     if (r->report.members.count > 1) {

@@ -13,6 +13,7 @@
 #include "backup/datadir/restore.h"
 #include "schema/schema.h"
 #include "wire/kv.h"
+#include "utl/settings.h"
 
 const struct cli_flag utl_restore_flags[] = {
     {"data-dir", 0, CLI_STRING, NULL, "data directory to create (default: <name>.etcd)"},
@@ -71,20 +72,36 @@ static int find_registry_key(void *arg, struct slice revision, struct slice reco
     return is_found ? FOUND : 0;
 }
 
-static void fingerprints_save(const struct restore_conf *conf)
+/* The installed member would simply go on with its old data. */
+static void warn_if_other_directory(struct cli_ctx *ctx, struct env_disk *disk,
+                                    const char *data_dir)
 {
-    struct buf data_dir = BUF_INIT;
-    bool is_default = conf->data_dir[0] == '\0';
-    buf_printf(&data_dir, is_default ? "%s.etcd" : "%s", is_default ? conf->name : conf->data_dir);
-    int err = backup_fingerprints_save(conf->disk, conf->file, buf_cstr(&data_dir));
+    struct buf text = BUF_INIT;
+    member_settings_read(disk, MEMBER_SETTINGS_FILE, &text);
+    const char *setting = cli_cstr(ctx, member_settings_find(buf_slice(&text), "ETCD_DATA_DIR"));
+    char *own = os_path_resolve(setting[0] != '\0' ? setting : MEMBER_DEFAULT_DATA_DIR);
+    char *restored = os_path_resolve(data_dir);
+    if (member_settings_find(buf_slice(&text), "CAIRN_JOIN").len > 0 &&
+        strcmp(own, restored) != 0) {
+        log_warn("this is not the directory of this machine's member, which keeps its old data",
+                 LOG_STR("restored", restored), LOG_STR("member", own),
+                 LOG_STR("next", "to restore its cluster, run `cairnctl restore FILE`"));
+    }
+    mem_free(own);
+    mem_free(restored);
+    buf_wipe(&text);
+}
+
+static void fingerprints_save(const struct restore_conf *conf, const char *data_dir)
+{
+    int err = backup_fingerprints_save(conf->disk, conf->file, data_dir);
     if (err != 0) {
-        char *member = data_dir_path(buf_cstr(&data_dir), DATA_DIR_MEMBER);
+        char *member = data_dir_path(data_dir, DATA_DIR_MEMBER);
         log_warn("cannot record where the snapshot ends; a continuous backup may not recognize its "
                  "earlier timeline",
                  LOG_STR("path", member), LOG_ERR(err));
         mem_free(member);
     }
-    buf_deinit(&data_dir);
 }
 
 /* The log goes to standard error, so etcd's standard output and exit status are unchanged. */
@@ -157,10 +174,15 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
     if (!is_etcd_name) {
         next_step_print(&conf);
     }
+    struct buf data_dir = BUF_INIT;
+    bool is_default = conf.data_dir[0] == '\0';
+    buf_printf(&data_dir, is_default ? "%s.etcd" : "%s", is_default ? conf.name : conf.data_dir);
+    warn_if_other_directory(ctx, env->disk, buf_cstr(&data_dir));
     if (bump_by == 0) {
         warn_if_kubernetes(&conf);
     } else {
-        fingerprints_save(&conf);
+        fingerprints_save(&conf, buf_cstr(&data_dir));
     }
+    buf_deinit(&data_dir);
     return CLI_RC_OK;
 }

@@ -8,8 +8,10 @@
 #include "env/data_dir.h"
 #include "os/os.h"
 #include "schema/compat_pin.h"
+#include "utl/utl.h"
+#include "base/hash.h"
 
-enum { PROGRESS_MS = 2000, FILE_MODE = 0600 };
+enum { PROGRESS_MS = 2000, FILE_MODE = 0600, COPY_BYTES = 1 << 20 };
 
 /* ---- the database ---- */
 
@@ -299,6 +301,60 @@ int source_open(struct source *s, struct env *env, const char *path, const char 
     s->revision = mvcc_rev(mvcc_offline_store(s->reader));
     tmpdir_close_early(&s->dir); /* the open file stays readable, and cannot outlive the process */
     return 0;
+}
+
+static int database_copy(struct bolt_tx *tx, struct env_file *to)
+{
+    uint8_t *chunk = mem_alloc(COPY_BYTES);
+    uint64_t size = bolt_tx_size_bytes(tx);
+    int err = 0;
+    for (uint64_t at = 0; err == 0 && at < size; at += COPY_BYTES) {
+        const struct slice part = slice_make(chunk, (size_t)u64_min(size - at, COPY_BYTES));
+        err = bolt_copy_read(tx, at, chunk, part.len);
+        if (err == 0) {
+            err = to->ops->write_at(to, &part, 1, at);
+        }
+    }
+    mem_free(chunk);
+    return err;
+}
+
+int source_save(const struct source *s, struct env *env, const char *path, struct buf *error)
+{
+    struct env_file *file;
+    int err = env->disk->ops->open(
+        env->disk, path, ENV_OPEN_WRITE | ENV_OPEN_CREATE | ENV_OPEN_EXCL, FILE_MODE, &file);
+    if (err != 0) {
+        return fail_system("create", path, err, error);
+    }
+    err = database_copy(s->tx, file);
+    file->ops->close(file);
+    err = err == 0 ? utl_db_append_checksum(env, path, error)
+                   : fail_system("write", path, err, error);
+    if (err != 0) {
+        (void)env->disk->ops->unlink(env->disk, path);
+    }
+    return err;
+}
+
+int utl_snapshot_checksum(struct env_disk *disk, const char *path, struct buf *hex,
+                          struct buf *error)
+{
+    struct env_file *file;
+    uint8_t sum[SHA256_BYTES];
+    uint64_t size = 0;
+    size_t n = 0;
+    int err = disk->ops->open(disk, path, ENV_OPEN_READ, 0, &file);
+    if (err != 0) {
+        return fail_system("open", path, err, error);
+    }
+    err = file->ops->size(file, &size);
+    if (err == 0) {
+        err = file->ops->read_at(file, sum, sizeof(sum), size - u64_min(size, sizeof(sum)), &n);
+    }
+    file->ops->close(file);
+    buf_append_hex(hex, slice_make(sum, n));
+    return err == 0 ? 0 : fail_system("read", path, err, error);
 }
 
 void source_close(struct source *s)

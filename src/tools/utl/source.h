@@ -37,6 +37,12 @@ MUST_USE int source_snapshot_open(struct source *s, struct env *env, const char 
 /* Opens s->reader on s->file, which the caller verifies. Errors call the file `name`. */
 MUST_USE int source_reader_open(struct source *s, struct env_disk *disk, const char *name,
                                 struct buf *error);
+/* Writes the open source to the new, private snapshot file `path`. */
+MUST_USE int source_save(const struct source *s, struct env *env, const char *path,
+                         struct buf *error);
+/* Appends the checksum that a plain snapshot ends with, in hexadecimal. */
+MUST_USE int utl_snapshot_checksum(struct env_disk *disk, const char *path, struct buf *hex,
+                                   struct buf *error);
 /* Closes only s->reader, if it is open. */
 void source_reader_close(struct source *s);
 /* Closes the database and removes any copy. `s` may be zeroed. */

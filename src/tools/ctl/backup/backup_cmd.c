@@ -9,7 +9,7 @@
 #include "cli/failure.h"
 #include "os/os.h"
 #include "tls/pki.h"
-#include "ctl/settings.h"
+#include "utl/settings.h"
 #include "utl/utl.h"
 
 enum { PROGRESS_MS = 2000, DAY_HOURS = 24, ROUNDING_S = 3 };
@@ -117,12 +117,9 @@ static void pki_key_find(struct env_disk *disk, const char *dir, struct buf *out
 static void member_key_find(struct env_disk *disk, struct buf *out)
 {
     struct buf settings = BUF_INIT, dir = BUF_INIT;
-    if (env_read_file(disk, MEMBER_SETTINGS_FILE, MEMBER_SETTINGS_BYTES_MAX, &settings) == 0) {
-        member_settings_unfold(&settings);
-        buf_append_slice(out,
-                         member_settings_find(buf_slice(&settings), "CAIRN_BACKUP_AUTH_KEY_FILE"));
-        buf_append_slice(&dir, member_settings_find(buf_slice(&settings), "CAIRN_PKI_DIR"));
-    }
+    member_settings_read(disk, MEMBER_SETTINGS_FILE, &settings);
+    buf_append_slice(out, member_settings_find(buf_slice(&settings), "CAIRN_BACKUP_AUTH_KEY_FILE"));
+    buf_append_slice(&dir, member_settings_find(buf_slice(&settings), "CAIRN_PKI_DIR"));
     if (out->len == 0) {
         pki_key_find(disk, buf_cstr(&dir), out);
     }
@@ -132,7 +129,8 @@ static void member_key_find(struct env_disk *disk, struct buf *out)
 
 static const char *flag_or_setting(struct cli_ctx *ctx, const char *flag, const char *variable)
 {
-    const char *value = cli_cstr(ctx, cli_text(ctx, flag));
+    const struct cli_value *given = cli_value_find(ctx, flag); /* `restore` has no --pki-dir */
+    const char *value = given != NULL ? cli_cstr(ctx, given->text) : "";
     value = value[0] != '\0' ? value : os_getenv(variable);
     return value != NULL ? value : "";
 }
@@ -343,4 +341,15 @@ void backup_cmd_log_end(struct backup_cmd *c, const struct backup_key_query *que
                    "; for earlier changes, add --timeline %" PRIu32 "\n",
                    chosen->timeline.number, chosen->origin.parent.number);
     }
+}
+
+int backup_cmd_require_one_history(struct backup_cmd *c)
+{
+    const struct cli_value *to = cli_value_find(c->ctx, "to");
+    if (to != NULL && !slice_equal_cstr(to->text, "latest")) {
+        return 0;
+    }
+    uint32_t number = (uint32_t)cli_number(c->ctx, "timeline");
+    return backup_timeline_choose_latest(c->timelines, c->timeline_count, number, &c->chosen,
+                                         c->error);
 }

@@ -72,6 +72,9 @@ MUST_USE int backup_cmd_resolve_time(struct env *env, struct cli_ctx *ctx, struc
 MUST_USE int backup_cmd_open(struct backup_cmd *c, size_t url_arg_index);
 /* Sets c->chosen to the timeline that --timeline selects. Errors: those of backup_timeline_choose. */
 MUST_USE int backup_cmd_choose_timeline(struct backup_cmd *c);
+/* Unless --to names another point, sets c->chosen to the timeline of `latest`. Fails if that could mean
+ * several histories, which a restore must not guess. */
+MUST_USE int backup_cmd_require_one_history(struct backup_cmd *c);
 /* Restores the recovery point that --to and --timeline select to a new database file at `path`. Errors:
  * ERR_INVALID for a bad --to, or those of choosing the timeline and of backup_fetch_point. */
 MUST_USE int backup_cmd_fetch_point(struct backup_cmd *c, const char *path,

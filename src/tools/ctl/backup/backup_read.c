@@ -232,25 +232,6 @@ int ctl_run_backup_log(struct cli_ctx *ctx)
 
 /* ---- get ---- */
 
-static int latest_choose(struct backup_cmd *c)
-{
-    uint32_t number = (uint32_t)cli_number(c->ctx, "timeline");
-    return backup_timeline_choose_latest(c->timelines, c->timeline_count, number, &c->chosen,
-                                         c->error);
-}
-
-/* The file is meant for a restore, so `latest` must not stand for one of two histories. */
-static int snapshot_fetch(struct backup_cmd *c, const char *path, struct backup_point *out)
-{
-    if (slice_equal_cstr(cli_text(c->ctx, "to"), "latest")) {
-        int err = latest_choose(c);
-        if (err != 0) {
-            return err;
-        }
-    }
-    return backup_cmd_fetch_point(c, path, out);
-}
-
 int ctl_run_backup_get(struct cli_ctx *ctx)
 {
     struct backup_cmd c;
@@ -269,7 +250,10 @@ int ctl_run_backup_get(struct cli_ctx *ctx)
     if (err != 0) {
         return backup_cmd_close(&c, err);
     }
-    err = snapshot_fetch(&c, path, &point);
+    err = backup_cmd_require_one_history(&c);
+    if (err == 0) {
+        err = backup_cmd_fetch_point(&c, path, &point);
+    }
     if (err != 0) {
         return backup_cmd_close(&c, err);
     }
@@ -326,7 +310,7 @@ static int verify_report(struct backup_cmd *c, const struct backup_verify_result
  * what is missing. */
 static int check_choose(struct backup_cmd *c)
 {
-    int err = latest_choose(c);
+    int err = backup_cmd_require_one_history(c);
     if (err == ERR_NOT_FOUND && c->timeline_count == 1 && c->timelines[0].revision == 0) {
         buf_clear(c->error);
         c->chosen = 0;

@@ -23,7 +23,9 @@ const struct cli_cmd ctl_machine_commands[] = {
          "It then prints the `rejoin` command for the other machines that have data.\n\n"
          "The new cluster starts above all earlier revisions, so kube-apiserver needs no "
          "restart. Old data is moved aside, never deleted. "
-         "If the command is interrupted, run it again, or with --cancel.",
+         "If the command is interrupted, run it again, or with --cancel.\n\n"
+         "With kubeadm, or a unit that runs etcd or Cairn without --join, it changes nothing: it "
+         "prints the commands for all machines, and exits with status 10.",
      .example =
          "  @ restore snapshot.db\n  @ restore --to -10m\n  @ restore --from-disk --without=m2,m3\n"
          "  @ restore --yes - < snapshot.db\n  @ restore s3://bucket/other-cluster",

@@ -12,7 +12,7 @@
 #include "os/os.h"
 #include "startup/identity.h"
 #include "startup/inspect.h"
-#include "ctl/settings.h"
+#include "utl/settings.h"
 
 #define ETCD_SETTINGS_FILE "/etc/default/etcd"
 #define PLAIN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/.,:=_-+@"
@@ -100,7 +100,7 @@ static int unit_read(struct install_plan *p)
     if (rc != 0) {
         return rc;
     }
-    (void)ctl_service_find(&p->unit);
+    (void)ctl_service_find(SERVICE_NAME, &p->unit);
     rc = ctl_service_load(p->c, &p->unit);
     if (rc != 0) {
         return rc;

@@ -186,7 +186,7 @@ static int member_read(struct etcd_export *e)
     flags_init(&flags);
     log_level_set(LOG_FATAL); /* the server's startup lines */
     struct service_unit unit = {0};
-    (void)ctl_service_find(&unit);
+    (void)ctl_service_find(SERVICE_NAME, &unit);
     int rc = ctl_service_load(c, &unit);
     if (rc == 0) {
         ctl_service_environment_adopt(c, &unit);

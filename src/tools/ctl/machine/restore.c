@@ -21,6 +21,7 @@
 #include "restore/manual_restore.h"
 #include "ctl/backup/backup_cmd.h"
 #include "ctl/machine/commands.h"
+#include "ctl/machine/restore_plan.h"
 
 enum { ANSWER_BYTES_MAX = 256 };
 enum answer { ANSWER_NONE, ANSWER_YES, ANSWER_NO };
@@ -57,9 +58,13 @@ const struct cli_flag ctl_restore_flags[] = {
     {"excluded-are-off", 0, CLI_BOOL, NULL, "do not ask if the machines in --without are a quorum"},
     {"from-disk", 0, CLI_BOOL, NULL,
      "restore this member's data, or the data directory in the argument"},
+    {"initial-cluster", 0, CLI_STRING, NULL,
+     "without --join: the members to restore, as name=URL pairs (default: the current ones)"},
     {"resume", 0, CLI_BOOL, NULL,
      "only continue the restore that the same arguments have begun; false: begin a new one if that "
      "is committed"},
+    {"show-member", 0, CLI_BOOL, NULL,
+     "without --join: only print this machine's settings, as the printed commands read them"},
     {"skip-hash-check", 0, CLI_BOOL, NULL,
      "accept a file without a checksum, such as a copy of a database file"},
     {"start-revision", 0, CLI_UINT64, NULL,
@@ -271,7 +276,7 @@ static int environment_choose(struct restore *r)
     struct ctl *c = r->c;
     bool has_own = os_getenv("CAIRN_JOIN") != NULL || os_getenv("ETCD_CONFIG_FILE") != NULL;
     if ((has_own && (cli_bool(c->cli, "no-service") || !ctl_is_root())) ||
-        !ctl_service_find(&r->unit)) {
+        !ctl_service_find(SERVICE_NAME, &r->unit)) {
         return 0;
     }
     int rc = ctl_service_load(c, &r->unit);
@@ -312,10 +317,11 @@ static int settings_load(struct restore *r)
     }
     if (!member->has_join_list) {
         return FAIL(
-            r, "CAIRN_JOIN is not set in cairn.service or in this command's environment. Run "
-               "the command on a member of a cluster with --join. Without systemd, first export "
-               "its flags as variables, such as ETCD_NAME, ETCD_DATA_DIR and CAIRN_JOIN. For "
-               "other clusters, see docs/how-to/etcd-commands.md");
+            r, RESTORE_NO_JOIN_TEXT
+            ". Run "
+            "the command on a member of a cluster with --join. Without systemd, first export "
+            "its flags as variables, such as ETCD_NAME, ETCD_DATA_DIR and CAIRN_JOIN. For "
+            "other clusters, see docs/how-to/etcd-commands.md");
     }
     const char *wal_dir = member->driver.wal_dir;
     if (r->has_unit_settings &&
@@ -623,10 +629,57 @@ static int member_enter_with_source(struct restore *r)
     return privileges_drop(r);
 }
 
+static bool has_join(const struct local_member *m)
+{
+    return local_member_setting(m, "CAIRN_JOIN")[0] != '\0';
+}
+
+/* A cairn.service that cannot be read counts too, so that its error is reported. */
+static bool may_have_join(struct ctl *c)
+{
+    struct local_member m = {0};
+    if (os_getenv("CAIRN_JOIN") != NULL || os_getenv("ETCD_CONFIG_FILE") != NULL) {
+        return true;
+    }
+    bool is_etcd = ctl_is_root() && local_member_find(c, true, &m) == 0 &&
+                   (m.kind == LOCAL_STATIC_POD ||
+                    (m.kind == LOCAL_UNIT && strcmp(m.origin, SERVICE_NAME) != 0));
+    local_member_deinit(&m);
+    m.kind = LOCAL_UNIT;
+    bool may_have = !is_etcd && ctl_service_find(SERVICE_NAME, &m.unit) &&
+                    (local_member_load(c, &m) != 0 || has_join(&m));
+    local_member_deinit(&m);
+    ctl_clear_failure(c);
+    return may_have;
+}
+
+static int restore_run(struct ctl *c, bool cancels)
+{
+    struct restore r;
+    if (!cli_is_changed(c->cli, "endpoints") && !may_have_join(c)) {
+        return restore_plan_run(c);
+    }
+    int rc = restore_open(&r, c);
+    if (rc == 0 && cli_is_changed(c->cli, "initial-cluster")) {
+        rc = FAIL(&r, "with --join, that list has the members. To omit some, use --without");
+    }
+    if (rc == 0) {
+        rc = cancels ? member_enter(&r) : member_enter_with_source(&r);
+    }
+    if (rc == 0) {
+        rc = ctl_status_of(
+            c, (cancels ? manual_restore_cancel : manual_restore_run)(&r.options, &c->fail.text));
+    }
+    restore_close(&r);
+    return rc;
+}
+
 int ctl_run_restore(struct cli_ctx *ctx)
 {
     struct ctl *c = ctl_of(ctx);
-    struct restore r;
+    if (cli_bool(ctx, "show-member")) {
+        return restore_member_show(c);
+    }
     bool cancels = cli_bool(ctx, "cancel"), has_backup = cli_is_changed(ctx, "to") || has_url(ctx);
     bool has_files = cli_bool(ctx, "from-disk") || (ctx->arg_count > 0 && !has_url(ctx));
     if (cancels + has_backup + has_files != 1 || ctx->arg_count > 1 ||
@@ -645,16 +698,7 @@ int ctl_run_restore(struct cli_ctx *ctx)
     if ((uint64_t)cli_number(ctx, "start-revision") > BACKUP_REV_MAX / 2) {
         return cli_fail(&c->fail, CLI_RC_BAD_ARGS, "--start-revision is too high");
     }
-    int rc = restore_open(&r, c);
-    if (rc == 0) {
-        rc = cancels ? member_enter(&r) : member_enter_with_source(&r);
-    }
-    if (rc == 0) {
-        rc = ctl_status_of(
-            c, (cancels ? manual_restore_cancel : manual_restore_run)(&r.options, &c->fail.text));
-    }
-    restore_close(&r);
-    return rc;
+    return restore_run(c, cancels);
 }
 
 int ctl_run_rejoin(struct cli_ctx *ctx)

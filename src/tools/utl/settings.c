@@ -1,11 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "ctl/settings.h"
+#include "utl/settings.h"
 
 #include "base/gocompat.h"
 
-void member_settings_unfold(struct buf *text)
+void member_settings_read(struct env_disk *disk, const char *path, struct buf *text)
 {
     size_t kept = 0;
+    if (env_read_file(disk, path, MEMBER_SETTINGS_BYTES_MAX, text) != 0) {
+        buf_wipe(text);
+    }
     for (size_t i = 0; i < text->len; i++) {
         if (text->data[i] == '\\' && i + 1 < text->len && text->data[i + 1] == '\n') {
             i++;

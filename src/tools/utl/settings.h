@@ -5,17 +5,19 @@
  *
  * Thread: any. Source: EnvironmentFile= in systemd.exec(5), without escapes.
  */
-#ifndef CTL_SETTINGS_H
-#define CTL_SETTINGS_H
+#ifndef UTL_SETTINGS_H
+#define UTL_SETTINGS_H
 
-#include "base/buf.h"
+#include "env/env.h"
 
 #define MEMBER_SETTINGS_FILE "/etc/default/cairn"
+#define MEMBER_DEFAULT_DATA_DIR "/var/lib/cairn/default" /* as in the unit */
 
 enum { MEMBER_SETTINGS_BYTES_MAX = 1 << 20 };
 
-/* Joins the lines that end with a backslash. Call it before member_settings_find. */
-void member_settings_unfold(struct buf *text);
+/* Reads a file into the empty `text`, and joins the lines that end with a backslash. An unreadable
+ * file counts as empty. The caller wipes `text`, which can have secrets. */
+void member_settings_read(struct env_disk *disk, const char *path, struct buf *text);
 /* Returns the value of the last assignment to `variable` in `text`, without its quotes, as a slice
  * of `text`. It is empty if there is none. */
 struct slice member_settings_find(struct slice text, const char *variable);
