@@ -9,10 +9,11 @@ import struct
 import pytest
 
 import power_cut as cut
-from bolt_file import PAGE, runs
+from bolt_file import PAGE, db, runs
+from cluster import Cluster
 from conditions import expect_condition
 from grpc_client import Client, user
-from lost_quorum import files_of, utl
+from lost_quorum import KEYS, files_of, lose, utl
 
 DAMAGE = [*[cut.lost_writes] * 12, *[cut.lost_top_page, cut.zeroed_pages, cut.bad_wal_record, cut.undamaged] * 2,
           cut.both_meta_pages, cut.truncated, cut.missing]
@@ -131,3 +132,49 @@ def test_a_valid_tree_that_lacks_keys(t):
         assert rc != 0 and 'cairnutl recover' in err, err
         assert outcome(h, directory, False)[0] == 'right'
     expect_condition(t.server(name='m1', data_dir=directory).start(), 'revisions_missing')
+
+
+def test_an_entry_that_force_new_cluster_has_discarded(t):
+    survivor, revision = lose(Cluster(t, binary=str(t.reference('3.7')['etcd'])).start())
+    survivor.args = ['--force-new-cluster']
+    survivor.start().wait_ready()
+    survivor.kill()
+    db(survivor).unlink()
+    report = recover(t, survivor.data_dir)
+    assert (report['result'], report['revision'], report['keys']) == ('exact', revision, KEYS)
+
+
+@pytest.mark.ci
+def test_the_first_writes_after_a_restore(t):
+    """A script repeats its puts, which is no damage. A changed value among them is."""
+    s = t.server(binary=str(t.reference('3.7')['etcd']), args=cut.FAST_ELECTION).start()
+
+    def provision(*more):
+        client = Client(s.client_port)
+        for key in *b'abcdefghijkl', *more:
+            client.put(bytes([key]), b'on')
+    provision(*b'xyz')
+    s.ctl('snapshot', 'save', 'first.db')
+    s.stop()
+    shutil.rmtree(s.data_dir)
+    utl(t, 'snapshot', 'restore', 'first.db', '--data-dir', s.data_dir)
+    s.start().ctl('put', 'first', 'its value')
+    provision()
+    s.stop()
+    report = recover(t, s.data_dir)
+    assert (report['damage'], report['keys']) == ('', 16)
+    db(s).write_bytes(db(s).read_bytes().replace(b'its value', b'odd value'))
+    assert 'differs from the WAL' in recover(t, s.data_dir)
+
+
+def test_pages_of_users(t):
+    s = t.server(binary=str(t.reference('3.7')['etcd']), args=['--bcrypt-cost=4']).start()
+    for i in range(20):
+        Client(s.client_port).add_user(f'user-{i}', ('READ', b'k' * 60, b''))
+    s.stop()
+    assert recover(t, s.data_dir)['result'] == 'users-unverified'
+    data = bytearray(db(s).read_bytes())
+    users, roles = (next(run.page * PAGE for run in runs(data) if run.bucket == name) for name in (b'authUsers', b'authRoles'))
+    data[users + 8:users + PAGE] = data[roles + 8:roles + PAGE]
+    db(s).write_bytes(data)
+    assert 'authUsers' in recover(t, s.data_dir)['damage']

@@ -108,7 +108,7 @@ static int records_verify(struct rescue *r, struct base *b, struct records *reco
     if (b->index > r->log.last || b->index < r->log.before) {
         return 0; /* there is nothing to compare */
     }
-    err = records_align(records, &r->log, b->index, &b->alignment, fault);
+    err = records_align(records, root, &r->log, b->index, &b->alignment, fault);
     if (err != 0 || (has_top_checksum && (b->file == &r->db || b->alignment.is_confirmed))) {
         return err;
     }

@@ -158,9 +158,10 @@ static bool anchor_find(struct search *s, struct records *records, struct base *
     uint64_t revision_max = (uint64_t)records_revision(records) + (log->last - log->before);
     int64_t compacted = compaction_at(&b->root, log, log->last, revision_max);
     (void)!records_check(records, compacted, b->root.finished, NULL);
-    int err = records_align(records, log, log->last, &b->alignment, NULL);
+    int err = records_align(records, &b->root, log, log->last, &b->alignment, NULL);
     if (err != 0) {
-        err = records_align(records, log, log->last, &b->alignment, NULL); /* up to the fault */
+        err = records_align(records, &b->root, log, log->last, &b->alignment,
+                            NULL); /* up to the fault */
     }
     b->index = b->alignment.anchor_index;
     b->revision = b->alignment.anchor_revision;

@@ -16,8 +16,10 @@
 
 struct logged_entry {
     raft_term term;
+    uint64_t position;    /* among the WAL's entry records, including overwritten ones */
     uint32_t write_count; /* the records that it can add; UINT32_MAX: any number */
     bool may_delete;
+    bool is_plain_put; /* only authentication or an alarm can reject it */
     /* The small buckets cannot be moved across it: it changes users, members, alarms or the cluster
      * version, or depends on the compaction. */
     bool is_barrier;
@@ -53,6 +55,7 @@ struct log_summary {
     struct wal_metadata ids;
     bool starts_empty; /* it is the whole log of a cluster that began without data */
     bool has_damaged_end;
+    bool changes_users;    /* or roles */
     char *damaged_segment; /* of the first damage in the last segment that has any, or NULL */
     uint64_t damaged_offset;
 };
@@ -116,6 +119,7 @@ struct root {
     raft_index index;            /* the consistent index */
     int64_t scheduled, finished; /* compaction */
     bool has_term;               /* etcd 3.4 has none, and advances the index only with keys */
+    bool has_unchecked_users;    /* users or roles have pages of their own, without a checksum */
     bool may_reject;             /* authentication or an alarm is on */
 };
 
@@ -156,8 +160,9 @@ MUST_USE int records_read(struct rescue *r, struct bolt_salvage *file, struct bo
 MUST_USE int records_check(struct records *records, int64_t scheduled, int64_t finished,
                            struct buf *fault);
 /* Compares the records with the entries up to `index`. `out` is valid only after success. */
-MUST_USE int records_align(struct records *records, const struct log_summary *log, raft_index index,
-                           struct alignment *out, struct buf *fault);
+MUST_USE int records_align(struct records *records, const struct root *root,
+                           const struct log_summary *log, raft_index index, struct alignment *out,
+                           struct buf *fault);
 /* Returns the last record's revision, or 1 for none. */
 int64_t records_revision(const struct records *records);
 

@@ -24,6 +24,7 @@ struct reader {
     struct raft_snapshot_meta pending; /* the last snapshot record */
     bool has_requests;                 /* an entry other than a membership change was read */
     bool may_be_restored;
+    uint64_t position;
 };
 
 static uint64_t key_hash(struct slice key)
@@ -148,9 +149,12 @@ static void request_add(struct reader *rd, const struct wire_internal *request)
     struct wire_txn_req txn;
     uint32_t which = request->which;
     last_entry(log)->is_barrier = is_barrier(request);
+    log->changes_users |= is_barrier(request) && which >= WIRE_INTERNAL_AUTH_USER_ADD &&
+                          which < WIRE_INTERNAL_CLUSTER_VERSION_SET;
     arena_reset(&rd->scratch);
     if (which == WIRE_INTERNAL_PUT && wire_put_req_decode(body, &put) == 0) {
         put_add(log, &put, false);
+        last_entry(log)->is_plain_put = put.lease == 0 && !put.ignore_value && !put.ignore_lease;
     } else if (which == WIRE_INTERNAL_DELETE_RANGE && wire_delete_req_decode(body, &del) == 0) {
         delete_add(log, &del);
     } else if (which == WIRE_INTERNAL_TXN && wire_txn_req_decode(body, &rd->scratch, &txn) == 0) {
@@ -214,8 +218,8 @@ static void entry_add(struct reader *rd, const struct raft_entry *e)
     log->has_damaged_end = false;
     ARRAY_RESERVE(log->entries, log->last - log->before, log->entry_cap, FIRST_CAP);
     log->last = e->index;
-    *last_entry(log) =
-        (struct logged_entry){.term = e->term, .is_barrier = e->type != RAFT_ENTRY_NORMAL};
+    *last_entry(log) = (struct logged_entry){
+        .term = e->term, .position = ++rd->position, .is_barrier = e->type != RAFT_ENTRY_NORMAL};
     rd->has_requests = rd->has_requests || e->type == RAFT_ENTRY_NORMAL;
     if (cluster_update_filter(NULL, e) && e->data.len > 0) {
         struct raft_entry copy = *e;

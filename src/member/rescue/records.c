@@ -143,39 +143,72 @@ static const struct logged_write *match_next(struct matcher *m, const struct rec
     return w;
 }
 
+/* Maps the hash of each unique put to the last record that has it. Earlier ones are from before the WAL. */
+static struct map last_records(const struct records *records, const struct log_summary *log,
+                               raft_index index)
+{
+    struct map last = {0};
+    for (struct record *r = records->items; r != NULL && r < records->items + records->count; r++) {
+        bool is_unique;
+        if (log_summary_explain(log, r, index, &is_unique) != NULL && is_unique) {
+            (void)map_put(&last, r->hash, r);
+        }
+    }
+    return last;
+}
+
 /* Returns the position of the first record that is certainly from the WAL's period. Each record is
  * looked up by itself, so that damage cannot mislead the search. Programs repeat their initial
  * creates after a restore, where the WAL starts at 1. */
-static size_t period_start(const struct records *records, const struct log_summary *log)
+static size_t period_start(const struct records *records, const struct log_summary *log,
+                           raft_index index)
 {
+    struct map last = last_records(records, log, index);
     raft_index previous = 0;
     size_t at = 0;
     for (unsigned evidence = 0; at < records->count && evidence < EVIDENCE_MIN; at++) {
+        const struct record *record = &records->items[at];
         bool is_unique;
-        const struct logged_write *w =
-            log_summary_explain(log, &records->items[at], log->last, &is_unique);
+        const struct logged_write *w = log_summary_explain(log, record, index, &is_unique);
         if (w == NULL) {
             evidence = 0;
-        } else if (is_unique && w->index != previous && (!w->is_create || log->before > 0)) {
+        } else if (map_get(&last, record->hash) == record && w->index != previous &&
+                   (!w->is_create || log->before > 0)) {
             evidence = w->index > previous ? evidence + 1 : 1;
             previous = w->index;
         }
     }
+    map_deinit(&last);
     return at;
 }
 
-int records_align(struct records *records, const struct log_summary *log, raft_index index,
-                  struct alignment *out, struct buf *fault)
+/* Returns true if a put before entry `index` has certainly succeeded. */
+static bool has_earlier_put(const struct root *root, const struct log_summary *log,
+                            raft_index index)
+{
+    raft_index barrier = log_summary_barrier(log, u64_max(root->index, index));
+    for (raft_index i = barrier + 1; !root->may_reject && i < index; i++) {
+        if (log_summary_entry(log, i)->is_plain_put) {
+            return true;
+        }
+    }
+    return false;
+}
+
+int records_align(struct records *records, const struct root *root, const struct log_summary *log,
+                  raft_index index, struct alignment *out, struct buf *fault)
 {
     struct matcher m = {.log = log, .index = index + 1};
     int64_t last = records_revision(records);
     uint64_t unique = 0;
-    size_t start = log->starts_empty ? 0 : period_start(records, log), at = records->count;
+    bool is_unique = false;
+    size_t start = log->starts_empty ? 0 : period_start(records, log, index), at = records->count;
     *out = (struct alignment){.last_index = log->before, .verified_from = last + 1};
     for (; at > 0 && match_next(&m, &records->items[at - 1]) != NULL; at--) {
         out->last_index = u64_max(out->last_index, m.index);
         out->verified_from = m.revision;
-        unique += m.is_unique;
+        is_unique = m.is_unique;
+        unique += is_unique;
         if (out->anchor_index == 0 && m.is_unique &&
             (m.revision < last || log_summary_entry(log, m.index)->write_count == 1)) {
             out->anchor_index = m.index;
@@ -185,10 +218,13 @@ int records_align(struct records *records, const struct log_summary *log, raft_i
     uint64_t writers = log_summary_writers(log, 0, out->last_index);
     out->is_confirmed =
         unique >= EVIDENCE_MIN || (unique > 0 && 2 * (records->count - at) >= writers);
+    if (at > 0 && at <= start && is_unique && records->items[at - 1].revision > root->scheduled &&
+        has_earlier_put(root, log, m.index)) {
+        start = at - 1;
+    }
     if (at <= start) {
         return 0;
     }
-    bool is_unique;
     while (start < at - 1 &&
            log_summary_explain(log, &records->items[start], index, &is_unique) != NULL) {
         start++;

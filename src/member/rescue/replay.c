@@ -27,6 +27,7 @@ struct builder {
     struct bolt_bucket *keys;
     uint64_t records, uncommitted_bytes;
     struct wal *wal;
+    uint64_t position; /* as in struct logged_entry */
 };
 
 /* ---- members ---- */
@@ -212,13 +213,14 @@ static bool is_about_members(const struct raft_entry *e)
     return is_attributes || e->type != RAFT_ENTRY_NORMAL;
 }
 
-/* Index and term identify an entry, so one that is overwritten later is skipped. */
+/* Skips overwritten entries. --force-new-cluster overwrites them with the same index and term. */
 static int on_wal_event(void *arg, const struct wal_event *event)
 {
     struct builder *b = arg;
     const struct raft_entry *e = &event->entry;
+    b->position += event->kind == WAL_EVENT_ENTRY;
     if (event->kind != WAL_EVENT_ENTRY || e->index != b->index + 1 || e->index > b->last ||
-        e->term != log_summary_entry(&b->r->log, e->index)->term) {
+        b->position != log_summary_entry(&b->r->log, e->index)->position) {
         return 0;
     }
     const struct raft_entry copy = {

@@ -154,7 +154,11 @@ static enum rescue_verdict verdict_of(const struct rescue *r, const struct base 
     if (log->has_damaged_end || check->has_newer || u64_max(base->index, log->commit) > log->last) {
         return RESCUE_MAY_LACK_WRITES;
     }
-    return base->has_checksums ? RESCUE_EXACT : RESCUE_NO_LOSS_DETECTED;
+    if (base->has_checksums) {
+        return RESCUE_EXACT;
+    }
+    return base->root.has_unchecked_users && log->changes_users ? RESCUE_USERS_UNVERIFIED
+                                                                : RESCUE_NO_LOSS_DETECTED;
 }
 
 /* A few different records are more damage. Many show that the base is not this member's. */
@@ -172,7 +176,10 @@ static int result_judge(struct rescue *r, const struct base *base)
         check = free_pages_compare(r, keys, base->revision, report->replayed.all.revision);
     }
     report->verdict = verdict_of(r, base, &check);
-    if (check.base.different <= check.base.equal &&
+    /* An anchor that only repeats an old value shifts all later revisions. */
+    bool is_shifted =
+        check.has_newer && report->base == RESCUE_BASE_INTACT_START && !r->log.has_damaged_end;
+    if (!is_shifted && check.base.different <= check.base.equal &&
         check.replayed.different <= check.replayed.equal) {
         int64_t from = base->alignment.verified_from;
         from = from > base->revision ? base->revision + 1 : from;
@@ -388,6 +395,8 @@ const char *rescue_verdict_text(enum rescue_verdict verdict)
     static const char *const texts[] = {
         [RESCUE_EXACT] = "exact",
         [RESCUE_NO_LOSS_DETECTED] = "rebuilt, no loss detected",
+        [RESCUE_USERS_UNVERIFIED] =
+            "rebuilt, but the last changes of users and roles may be missing",
         [RESCUE_UNCONFIRMED] = "rebuilt, but the snapshot may be from another cluster",
         [RESCUE_MAY_LACK_WRITES] =
             "rebuilt, but the WAL is damaged: the last writes may be missing",

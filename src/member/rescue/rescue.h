@@ -42,6 +42,7 @@ enum rescue_base {
 enum rescue_verdict {
     RESCUE_EXACT,
     RESCUE_NO_LOSS_DETECTED, /* it used pages without a checksum */
+    RESCUE_USERS_UNVERIFIED, /* such pages have users or roles, which the WAL changes */
     RESCUE_UNCONFIRMED,      /* the snapshot may be from another cluster */
     RESCUE_MAY_LACK_WRITES,  /* the end of the WAL is damaged or missing */
 };

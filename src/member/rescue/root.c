@@ -42,11 +42,20 @@ static bool meta_item_read(struct root *root, struct slice key, struct slice val
     return backend_rev_decode(key, &rev) != 0;
 }
 
-static bool has_name(struct slice message, struct slice name)
+/* After its name, a role has permissions, and a user a password hash, roles or options. */
+static bool is_auth_record(struct slice message, struct slice name, bool is_user)
 {
     struct wire_scan s;
     wire_scan_init(&s, message);
-    return wire_scan_next(&s) && s.type == WIRE_LEN && slice_equal(s.bytes, name);
+    if (!wire_scan_next(&s) || s.type != WIRE_LEN || !slice_equal(s.bytes, name)) {
+        return false;
+    }
+    while (wire_scan_next(&s)) {
+        if (s.field > 2 || slice_has_prefix(s.bytes, SLICE_LIT("$"))) {
+            return is_user;
+        }
+    }
+    return !is_user;
 }
 
 /* Returns false if the item cannot belong to `bucket`. */
@@ -68,7 +77,7 @@ static bool item_read(struct root *root, enum schema_bucket bucket, struct slice
         root->may_reject = root->may_reject || is_enabled;
         return is_valid;
     case SCHEMA_AUTH_USERS:
-    case SCHEMA_AUTH_ROLES: return has_name(value, key);
+    case SCHEMA_AUTH_ROLES: return is_auth_record(value, key, bucket == SCHEMA_AUTH_USERS);
     case SCHEMA_MEMBERS:
     case SCHEMA_MEMBERS_REMOVED: return schema_id_parse(key, &number) == 0;
     case SCHEMA_KEY:
@@ -111,6 +120,8 @@ static int on_bucket(void *arg, struct slice name, struct slice value, const str
     }
     for (rd->bucket = SCHEMA_META; rd->bucket < SCHEMA_BUCKET_COUNT; rd->bucket++) {
         if (slice_equal_cstr(name, SCHEMA_BUCKET_NAMES[rd->bucket])) {
+            bool is_auth = rd->bucket == SCHEMA_AUTH_USERS || rd->bucket == SCHEMA_AUTH_ROLES;
+            rd->root->has_unchecked_users |= is_auth && tree->page != 0 && tree->checksum == 0;
             return bolt_salvage_walk(rd->file, *tree, on_item, rd, rd->fault);
         }
     }

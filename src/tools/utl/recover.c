@@ -268,7 +268,8 @@ static const struct {
     const char *id, *text;
 } bases[] = {
     [RESCUE_BASE_DATABASE] = {"database", "the member's database and WAL"},
-    [RESCUE_BASE_SNAPSHOT] = {"snapshot", "the snapshot and the WAL"},
+    [RESCUE_BASE_SNAPSHOT] = {"snapshot",
+                              "the snapshot, which must be from this cluster, and the WAL"},
     [RESCUE_BASE_EMPTY] = {"empty", "the WAL, which reaches back to the empty cluster"},
     [RESCUE_BASE_INTACT_START] = {"intact-start", "the intact start of the database, and the WAL"},
 };
@@ -276,6 +277,7 @@ static const struct {
 static const char *const verdict_ids[] = {
     [RESCUE_EXACT] = "exact",
     [RESCUE_NO_LOSS_DETECTED] = "no-loss-detected",
+    [RESCUE_USERS_UNVERIFIED] = "users-unverified",
     [RESCUE_UNCONFIRMED] = "unconfirmed",
     [RESCUE_MAY_LACK_WRITES] = "may-lack-writes",
 };
