@@ -13,9 +13,12 @@ import types
 import conda
 import image
 import operations
+import own_unit
+import reference
 from cairn_test import HANG_S, until
-from control_plane import NS, ApiServer
+from control_plane import NS, ApiServer, Informers
 from kube_node import MANIFEST, network_of, real_etcd_image, start_nodes
+from kube_objects import check_printed_restore
 from machines import ADDRESSES, ADMIN
 from operations import MEMBERS, for_member
 
@@ -154,3 +157,25 @@ def test_kubeadm_accepts_the_tags(t):
         manifest = write_manifest(node, imageRepository='localhost/cairn', imageTag=name.rpartition(':')[2])
         assert image_in(manifest) == name
         assert ('--feature-gates=InitialCorruptCheck=true' in manifest) == (minor != '3.5'), manifest
+
+
+def test_the_printed_commands_restore_static_pods_of_etcd(t):
+    """The directories are removed under the running pods."""
+    reference.kube_client(t.build)
+    site, nodes = start_nodes(t, MEMBERS, has_images=False)
+    (etcd_image,) = {image_in(write_manifest(node)) for node in nodes}
+    (site.shared / 'etcd.tar').write_bytes(real_etcd_image(t, '3.6', etcd_image))
+    manager = '/etc/kubernetes/manifests/kube-controller-manager.yaml'
+    for node in nodes:
+        node.load('etcd.tar')
+        node.sh(f'touch {manager}')
+        node.start_kubelet()
+    c = own_unit.Machines(nodes)
+    c.certs = site.shared
+    c.wait()
+    members = [types.SimpleNamespace(url=f'https://{ADDRESSES[name]}:2379', cluster=c) for name in MEMBERS]
+    with network_of(site[ADMIN]):
+        api = ApiServer(t, members, ['--advertise-address', ADDRESSES[ADMIN]])
+        check_printed_restore(c, api, [Informers(api)], lambda: [node.sh('rm -rf /var/lib/etcd') for node in nodes])
+    for node in nodes:
+        node.sh(f'[ -e {manager} ]')

@@ -4,6 +4,7 @@ import http.client
 import threading
 import time
 
+import own_unit
 from cairn_test import HANG_S, until
 from control_plane import NS, config_map
 
@@ -74,3 +75,28 @@ def assert_caches_match_store(c, informers):
                 break
             assert time.monotonic() < end, wrong
             time.sleep(0.2)
+
+
+def check_printed_restore(c, api, informers, lose_data):
+    """Uses the tools without options on `c`, an own_unit.Machines, and restores it with the commands that `restore` prints."""
+    def write(first):
+        writer = Writer(api, first * OBJECTS)
+        writer.wait_for_writes(4 * OBJECTS)
+        writer.end()
+        return stored(c, 'pods')
+    m1, saved = c.machines[0], write(0)
+    api.ok('POST', '/api/v1/namespaces/kube-public/configmaps', {'metadata': {'name': 'dear'}})
+    m1.sh('cairnctl snapshot save s.db')
+    api.ok('DELETE', '/api/v1/namespaces/kube-public/configmaps/dear')
+    m1.sh('cairnctl undelete --source s.db --before-delete /registry/configmaps/kube-public/dear --apply')
+    api.ok('GET', '/api/v1/namespaces/kube-public/configmaps/dear')
+    write(1)
+    old_id, old_revision = c.wait()
+    lose_data()
+    own_unit.paste(own_unit.plan(m1, 's.db', r'yes\nyes\n')[0], c.machines)
+    new_id, revision = c.wait()
+    assert new_id != old_id and revision > old_revision + 10 ** 9 and stored(c, 'pods') == saved
+    assert_caches_match_store(c, informers)
+    out, _, rc = m1.sh('cairnctl doctor', ok=False)
+    print(f'one cluster {new_id:x}; revision {old_revision} -> {revision}; the informers are correct\n{out}')
+    assert rc in (0, 1) and all(m.name in out for m in c.machines), out

@@ -5,6 +5,7 @@ All members lose their data and are restored from a backup. Every informer cache
 no controller is restarted and one apiserver keeps running throughout.
 """
 import time
+import types
 
 import cluster
 import reference
@@ -12,7 +13,10 @@ from cairn_test import HANG_S, until
 from cluster import Cluster
 from control_plane import ApiServer, Informers, apiserver_program
 from installed import Installed
-from kube_objects import OBJECTS, Writer, assert_caches_match_store, stored
+from kube_node import network_of
+from kube_objects import OBJECTS, Writer, assert_caches_match_store, check_printed_restore, stored
+from machines import ADDRESSES, ADMIN
+from own_unit import OwnUnits
 
 
 def run_scenario(t, c, save, restore_cluster):
@@ -95,3 +99,14 @@ def test_informers_recover_after_each_cairnctl_restore(t):
             assert stored(r, 'pods') == (expected or newest) and r.revision() > revision + 10 ** 9
             assert_caches_match_store(r, informers)
             until('the backup is green', lambda: r.admin('cairnctl backup status', ok=False)[2] == 0)
+
+
+def test_the_printed_commands_restore_own_units_of_etcd(t):
+    apiserver_program(t)
+    reference.kube_client(t.build)
+    c = OwnUnits(t, t.reference('3.5')['etcd'])
+    c.wait()
+    members = [types.SimpleNamespace(url=f'https://{ADDRESSES[m.name]}:2379', cluster=c) for m in c.machines]
+    with network_of(c.site[ADMIN]):
+        api = ApiServer(t, members, ['--advertise-address', ADDRESSES[ADMIN]])
+        check_printed_restore(c, api, [Informers(api)], c.lose_data)

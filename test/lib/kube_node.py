@@ -83,14 +83,14 @@ def real_etcd_image(t, version, name):
     return image_of(name, {'/usr/local/bin/etcd': etcd} | {path: path for path in libraries}, ['/usr/local/bin/etcd'])
 
 
-def node_programs(t):
+def node_programs(t, has_images=True):
     """Returns the paths of the programs that a node needs."""
     debian = t.build / 'debian'
     for package in ('containerd', 'runc'):
         t.run([ROOT / 'tools/setup/unpack_deb.sh', debian, package], env=PROXY_ENV)
     return [*(debian / 'containerd/usr/bin').iterdir(), next((debian / 'runc').glob('usr/*bin/runc')),
             conda.kubernetes(t.build) / 'kubelet', conda.kubernetes(t.build) / 'kubeadm',
-            images(t.build) / f'cairn-{image.cairn_version()}-linux-{ARCH}' / 'cairnctl']
+            images(t.build) / f'cairn-{image.cairn_version()}-linux-{ARCH}' / 'cairnctl' if has_images else t.bin('cairnctl')]
 
 
 class Node:
@@ -150,13 +150,13 @@ class Node:
         return tuple(map(int, line.split()))
 
 
-def start_nodes(t, names):
-    """Returns a Site and its Nodes. The archives of `make image` are in their working directory, /srv."""
+def start_nodes(t, names, has_images=True):
+    """Returns a Site and its Nodes. With `has_images`, the archives of `make image` are in their working directory, /srv."""
     site = Site(t, names, has_systemd=False, has_containers=True)
-    programs = node_programs(t)
+    programs = node_programs(t, has_images)
     t.run(['gcc', '-static', '-x', 'c', '-o', 'pause', '-'], input=PAUSE_SOURCE)
     (site.shared / 'pause.tar').write_bytes(image_of(PAUSE_IMAGE, {'/pause': t.dir / 'pause'}, ['/pause']))
-    for minor in (None, *image.etcd_versions()):
+    for minor in (None, *image.etcd_versions()) if has_images else ():
         archive = image.archive_path(images(t.build), ARCH, minor)
         (site.shared / archive.name).write_bytes(archive.read_bytes())
     return site, site.everywhere(lambda m: Node(m, programs), names)

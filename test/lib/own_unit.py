@@ -10,7 +10,7 @@ UNIT = '''[Service]
 Type=notify
 User=nobody
 Restart=always
-Environment=ETCD_NAME=%H
+Environment=ETCD_NAME={name}
 ExecStart=/usr/local/bin/etcd --data-dir /var/lib/etcd --initial-cluster {members} --initial-cluster-state new \\
   --initial-advertise-peer-urls=https://{ip}:2380 --listen-peer-urls=https://{ip}:2380 {more} \\
   --advertise-client-urls=https://{ip}:2379 --listen-client-urls=https://{ip}:2379 \\
@@ -47,7 +47,7 @@ class Machines:
     def wait(self):
         """Waits until they serve as one cluster, and returns its ID and revision."""
         for m in self.machines:
-            until(f'{m.name} serves', lambda m=m: m.sh('cairnctl get x', ok=False)[2] == 0, 180)
+            until(f'{m.name} serves', lambda m=m: m.sh('cairnctl get x', ok=False)[2] == 0)
         headers = [json.loads(m.sh('cairnctl get x -w json')[0])['header'] for m in self.machines]
         (cluster_id,) = {h['cluster_id'] for h in headers}
         assert len(self.json('member list')['members']) == len(self.machines)
@@ -66,7 +66,7 @@ class OwnUnits(Machines):
             self.install(m, names)
 
     def install(self, m, names):
-        unit = UNIT.format(ip=ADDRESSES[m.name], more='--wal-dir=/var/lib/etcd-wal/wal' * (m.name == 'm2'),
+        unit = UNIT.format(name=m.name, ip=ADDRESSES[m.name], more='--wal-dir=/var/lib/etcd-wal/wal' * (m.name == 'm2'),
                            members=','.join(f'{name}=https://{ADDRESSES[name]}:2380' for name in names))
         m.sh(f'''cp {self.site.t.bin("cairnctl")} {self.site.t.bin("etcdctl")} /usr/local/bin; cp {self.program} /usr/local/bin/etcd
 install -d /etc/etcd; install -o nobody -m 0600 certs/* /etc/etcd; install -d -o nobody -m 0700 /var/lib/etcd /var/lib/etcd-wal

@@ -13,7 +13,7 @@ struct cause {
     const char *advice;      /* lines of at most 100 columns */
 };
 
-#define START "  Start the member on that machine: `systemctl start cairn`.\n"
+#define START "  Start the member on that machine: `systemctl start cairn`, or `etcd`.\n"
 #define ANOTHER "  Or connect to a running member: --endpoints=HOST:PORT\n"
 #define OWN_CERTIFICATE                                                                            \
     "  Pass a client certificate signed by a CA in the server's --trusted-ca-file:\n"              \

@@ -24,6 +24,7 @@ for section, blocks in {'Install': 2, 'Change settings or the version': 1, 'Repl
                         'After a refused rollback': 1, "Move from Bitnami's chart": 3}.items():
     not_run('how-to/helm.md', section, 'test/containers/helm_test.py runs it in Kubernetes', count=blocks)
 not_run('how-to/helm.md', 'Create the Secrets without cairnctl', 'test/containers/helm_test.py runs it in Kubernetes')
+not_run('how-to/rescue.md', 'Steps', 'test/e2e/restore/restore_plan_test.py runs it with etcd', count=3)
 not_run('how-to/kubeadm.md', 'Migrate the static pods', 'test/containers/kubeadm_test.py runs it with containerd')
 not_run('how-to/replace-etcd-image.md', 'Build the images', 'test/containers and test/package build them')
 not_run('how-to/replace-etcd-image.md', 'Push the images to a registry', 'test/containers/push_test.py pushes them')

@@ -2,6 +2,7 @@
 """The tools on machines that Cairn did not set up. test/interop/kube_restore_test.py and test/containers add Kubernetes."""
 import json
 
+import operations
 from machines import ADMIN, Site
 from own_unit import OwnUnits, paste, plan
 
@@ -80,3 +81,12 @@ def test_snapshot_restore_beside_an_installed_member(t):
     for tool in 'etcdctl', 'cairnutl':
         assert warning in m.sh(f'{t.bin(tool)} snapshot restore s.db --data-dir /var/lib/{tool}')[1]
     assert warning not in m.sh(f'{t.bin("etcdctl")} snapshot restore s.db --data-dir /var/lib/cairn/default/')[1]
+
+
+def test_the_rescue_page(t):
+    c = OwnUnits(t, t.debian_program('etcd'), ['m1'])
+    (m1,), (stop, recover, restore) = c.machines, (block.text for block in operations.read('how-to/rescue.md'))
+    c.wait()
+    m1.sh(f'cp {t.bin("cairnutl")} /usr/local/bin; cairnctl put a 1\n{stop}\ntruncate -s 8192 /var/lib/etcd/member/snap/db\n{recover}')
+    paste(plan(m1, restore.strip().removeprefix('cairnctl restore'), r'yes\nyes\n')[0], c.machines)
+    assert c.wait() and c.json('get a')['count'] == 1
