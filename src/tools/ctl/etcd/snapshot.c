@@ -12,6 +12,7 @@
 
 #include "base/gocompat.h"
 #include "base/log.h"
+#include "base/progress.h"
 #include "bolt/bolt.h"
 #include "bolt/whole_file.h"
 #include "ctl/endpoint_select.h"
@@ -54,9 +55,7 @@ static void show_progress(struct save *s, uint64_t remaining)
     struct buf line = BUF_INIT;
     s->shown_ms = now;
     buf_append_cstr(&line, "\r\033[K");
-    gocompat_size(&line, s->size);
-    buf_append_cstr(&line, " of ");
-    gocompat_size(&line, s->size + remaining);
+    progress_describe(&line, s->size, s->size + remaining, now - s->start_ms);
     (void)!os_write(OS_STDERR, buf_slice(&line));
     buf_deinit(&line);
 }
