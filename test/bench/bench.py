@@ -511,7 +511,7 @@ def options():
 
 def all_names():
     others = (bench_kube, bench_size, bench_watch, bench_backup, bench_space, bench_abuse, bench_usage, bench_standby)
-    return [r.name for r in ROWS] + [name for kind in others for name in kind.names()]
+    return [r.name for r in ROWS] + [name for kind in others for name in kind.names()] + ['recovery']
 
 
 def patterns_of(args):
@@ -578,6 +578,8 @@ def main():
             bench_usage.run(bench, binaries['cairn'])
         if chosen_names(args, bench_standby.names()):
             bench_standby.run(bench, sys.modules[__name__], binaries)
+        if chosen_names(args, ['recovery']):  # a new process, whose size does not count as the tools' memory
+            subprocess.run([sys.executable, HERE / 'bench_recovery.py', '--build', args.build], check=True)
         if args.table:
             pathlib.Path(args.table).write_text(table(bench.results, bench.baseline) + '\n'.join(['', *bench.lines, '']))
     finally:

@@ -4,6 +4,7 @@
 import argparse
 import os
 import pathlib
+import shutil
 import subprocess
 import sys
 import time
@@ -20,6 +21,7 @@ RUNS = 3
 
 def measure(t, *command):
     """Returns the seconds and the peak MiB, which include this script's own before the exec."""
+    os.sync()
     start = time.monotonic()
     process = subprocess.Popen(command, cwd=t.dir, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     _, status, usage = os.wait4(process.pid, 0)
@@ -27,16 +29,34 @@ def measure(t, *command):
     return time.monotonic() - start, usage.ru_maxrss >> 10
 
 
-def read_one_key(t, pods):
-    s = t.server().start()
-    Client(s.client_port).fill(b'/registry/pods/prod/web-', pods, os.urandom(POD_BYTES))
-    s.ctl('snapshot', 'save', 's.db')
-    s.stop()
-    print(f'snapshot: {(t.dir / "s.db").stat().st_size / 1e6:.0f} MB')
-    for _ in range(RUNS):
-        limit, _ = measure(t, 'openssl', 'sha256', 's.db')
-        secs, mib = measure(t, t.bin('cairnctl'), 'get', '--source=s.db', '/registry/', '--prefix', '--limit=1')
-        print(f'openssl sha256 {limit:.2f} s; get --source {secs:.2f} s, {secs / limit:.2f} times, at most {mib} MiB')
+def save_and_restore(t, server):
+    """Returns {row: (seconds, MiB of the tool)}. Each server gets its own tools."""
+    tools, restored = pathlib.Path(server.binary), t.server(name='restored', binary=server.binary)
+    rows = {'snapshot save': measure(t, f'{tools}ctl', '--endpoints', server.endpoint, 'snapshot', 'save', 's.db')}
+    secs, mib = measure(t, f'{tools}utl', 'snapshot', 'restore', 's.db', '--data-dir', restored.data_dir)
+    start = time.monotonic()
+    restored.start().ctl('get', '/registry/', '--prefix', '--limit=1')
+    rows['snapshot restore, start and first read'] = secs + time.monotonic() - start, mib
+    restored.kill()
+    shutil.rmtree(restored.data_dir)
+    return rows
+
+
+def snapshots(t, pods):
+    for name, program in ('etcd', t.reference('3.7')['etcd']), ('Cairn', t.bin('cairn')):
+        s = t.server(name=name, binary=str(program)).start()
+        Client(s.client_port).fill(b'/registry/pods/prod/web-', pods, os.urandom(POD_BYTES))
+        for _ in range(RUNS):
+            rows = save_and_restore(t, s)
+            rows['plain copy and fsync'] = measure(t, 'dd', 'if=s.db', 'of=copy.db', 'bs=1M', 'conv=fsync')
+            rows['cairnctl get --source'] = measure(t, t.bin('cairnctl'), 'get', '--source=s.db', '/registry/', '--prefix', '--limit=1')
+            limit, _ = measure(t, 'openssl', 'sha256', 's.db')
+            print(f'{name}, {(t.dir / "s.db").stat().st_size / 1e6:.0f} MB: openssl sha256 {limit:.2f} s',
+                  *(f'{row}: {secs:.2f} s, {secs / limit:.2f} times, at most {mib} MiB' for row, (secs, mib) in rows.items()), sep='\n  ')
+            for file in 's.db', 'copy.db':
+                (t.dir / file).unlink()
+        s.kill()
+        shutil.rmtree(s.data_dir)
 
 
 def rescue(t, pods):
@@ -57,7 +77,7 @@ def rescue(t, pods):
 
 
 def main():
-    parts = {'snapshot': read_one_key, 'rescue': rescue}
+    parts = {'snapshot': snapshots, 'rescue': rescue}
     ap = argparse.ArgumentParser(description=__doc__)
     ap.add_argument('--build', default='build')
     ap.add_argument('--pods', type=int, default=150_000)

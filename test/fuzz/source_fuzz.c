@@ -73,7 +73,7 @@ static void file_read(struct env_disk *disk)
     ensure(disk->ops->open(disk, "db", ENV_OPEN_READ, 0, &f) == 0);
     int err = snapshot_file_inspect(f, "db", &has_checksum, NULL);
     if (err == 0 && has_checksum) {
-        (void)!snapshot_file_verify(f, "db", NULL);
+        (void)!snapshot_file_verify(f, "db", NULL, NULL, NULL);
     }
     f->ops->close(f);
     if (err != 0 || bolt_open_readonly(disk, "db", NULL, &tx) != 0) {

@@ -99,4 +99,4 @@ def check_printed_restore(c, api, informers, lose_data):
     assert_caches_match_store(c, informers)
     out, _, rc = m1.sh('cairnctl doctor', ok=False)
     print(f'one cluster {new_id:x}; revision {old_revision} -> {revision}; the informers are correct\n{out}')
-    assert rc in (0, 1) and all(m.name in out for m in c.machines), out
+    assert rc == 0, out

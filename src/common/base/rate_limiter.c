@@ -20,6 +20,12 @@ void rate_limiter_init(struct rate_limiter *p, uint64_t requested_max)
     p->rate = max_rate < RATE_LIMITER_INITIAL_BYTES ? max_rate : RATE_LIMITER_INITIAL_BYTES;
 }
 
+static bool is_active(const struct rate_limiter *p, unsigned user)
+{
+    return p->users[user].has_requested &&
+           p->now_ms < p->users[user].last_request_ms + RATE_LIMITER_IDLE_MS;
+}
+
 /* ---- rate adjustment ---- */
 
 /* Returns the lowest rate at which maintenance keeps up with client writes. */
@@ -33,6 +39,9 @@ static uint64_t rate_floor(const struct rate_limiter *p)
                             : (uint64_t)RATE_LIMITER_QUOTA_HIGH - RATE_LIMITER_QUOTA_LOW;
         uint64_t urgent = p->max_rate * part / (RATE_LIMITER_QUOTA_HIGH - RATE_LIMITER_QUOTA_LOW);
         floor = urgent > floor ? urgent : floor;
+    }
+    if (is_active(p, RATE_LIMITER_COMPACTION)) {
+        floor = u64_max(floor, p->compaction_rate);
     }
     return p->has_fixed_max ? u64_min(floor, p->max_rate) : floor;
 }
@@ -81,12 +90,6 @@ static void adjust_rate(struct rate_limiter *p, uint64_t elapsed_ms)
 static uint64_t step_bytes(const struct rate_limiter *p)
 {
     return p->rate * RATE_LIMITER_STEP_MS / MS_PER_S;
-}
-
-static bool is_active(const struct rate_limiter *p, unsigned user)
-{
-    return p->users[user].has_requested &&
-           p->now_ms < p->users[user].last_request_ms + RATE_LIMITER_IDLE_MS;
 }
 
 static void distribute(struct rate_limiter *p, uint64_t bytes)
@@ -170,6 +173,19 @@ void rate_limiter_on_client_write(struct rate_limiter *p, uint64_t bytes)
     if (p != NULL) {
         p->written += bytes;
     }
+}
+
+/* It hashes the database, and may rewrite all of it. Other users can take a quarter of the rate. */
+void rate_limiter_on_compaction(struct rate_limiter *p, uint64_t in_use_bytes, uint64_t now_ms)
+{
+    if (p == NULL) {
+        return;
+    }
+    uint64_t interval_ms =
+        p->compaction_ms == 0 ? RATE_LIMITER_FIRST_INTERVAL_MS : now_ms - p->compaction_ms;
+    uint64_t own_rate = 2 * in_use_bytes * MS_PER_S / u64_max(interval_ms / 2, 1);
+    p->compaction_rate = u64_min(own_rate + own_rate / 3, p->max_rate);
+    p->compaction_ms = now_ms;
 }
 
 void rate_limiter_on_quota_usage(struct rate_limiter *p, unsigned percent)

@@ -14,6 +14,8 @@
  *   RATE_LIMITER_MIN_BYTES, RATE_LIMITER_WRITE_FACTOR times the client write rate, and a value that
  *   rises to the maximum as the quota fills. It overrides the default maximum, but not the
  *   operator's.
+ * - While a compaction runs, the floor also lets it finish in half of the time since the one before,
+ *   up to the maximum. The divergence check works only between compactions.
  *
  * Each active user receives three quarters of what the users before it leave, and the last one
  * receives the rest.
@@ -47,6 +49,8 @@ enum {
     /* Every written byte is later read twice, for the hash and the removal of a compaction. The
      * file grows until that is done, so it should take at most half of the time. */
     RATE_LIMITER_WRITE_FACTOR = 4,
+    RATE_LIMITER_FIRST_INTERVAL_MS =
+        300000,                           /* of compactions until it is known, as in Kubernetes */
     RATE_LIMITER_INITIAL_BYTES = 4 << 20, /* initial rate, per second */
     RATE_LIMITER_SLOW_LOOP_US = 2000,     /* a longer loop iteration halves the rate */
     RATE_LIMITER_SYNC_FLOOR_US = 300, /* shorter syncs never count as slow, whatever the baseline */
@@ -86,6 +90,8 @@ struct rate_limiter {
     uint64_t baseline_sync_us;
     uint64_t client_write_rate; /* moving average, bytes per second */
     unsigned quota_percent;
+    uint64_t compaction_ms;   /* time of the last one; 0: none */
+    uint64_t compaction_rate; /* the floor for it */
 };
 
 /* Initializes the limiter. `requested_max` is in bytes per second and is raised to at least
@@ -118,6 +124,8 @@ void rate_limiter_on_wal_sync(struct rate_limiter *p, uint64_t ns);
 void rate_limiter_on_loop_time(struct rate_limiter *p, uint64_t ns);
 /* Records bytes written by clients. `p` may be NULL. */
 void rate_limiter_on_client_write(struct rate_limiter *p, uint64_t bytes);
+/* Records that a compaction of a database with `in_use_bytes` was requested. `p` may be NULL. */
+void rate_limiter_on_compaction(struct rate_limiter *p, uint64_t in_use_bytes, uint64_t now_ms);
 /* Records how much of the backend quota is in use. */
 void rate_limiter_on_quota_usage(struct rate_limiter *p, unsigned percent);
 /* Returns whether the quota is so full that freeing space matters more than client latency. False

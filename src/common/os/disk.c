@@ -40,7 +40,7 @@ struct os_file {
     int fd;
     bool no_sync;
     bool is_background;   /* opened with ENV_OPEN_BACKGROUND */
-    uint64_t flushed_off; /* background writes have reached the disk up to this offset */
+    uint64_t flushed_off; /* background writes were handed to the disk up to this offset */
 };
 
 static struct os_file *file_of(struct env_file *f)
@@ -142,18 +142,19 @@ static int iov_write_at(int fd, struct iovec *iov, size_t count, uint64_t *off)
     return 0;
 }
 
-/* Flushes all complete chunks below `end`. Errors must be returned here, because the next fsync
- * would not report them again. */
+/* Starts to flush each complete chunk below `end`, after the one before it has reached the disk. So
+ * the disk's queue has one chunk, while the caller prepares the next. Errors must be returned here,
+ * because the next fsync would not report them again. */
 static int flush_up_to(struct os_file *f, uint64_t end)
 {
-    const unsigned whole =
-        SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
     while (end >= f->flushed_off + ENV_BACKGROUND_CHUNK_BYTES) {
-        int rc = sync_file_range(f->fd, (off_t)f->flushed_off, ENV_BACKGROUND_CHUNK_BYTES, whole);
+        uint64_t from = f->flushed_off - u64_min(f->flushed_off, ENV_BACKGROUND_CHUNK_BYTES);
+        f->flushed_off += ENV_BACKGROUND_CHUNK_BYTES;
+        int rc = sync_file_range(f->fd, (off_t)from, (off_t)(f->flushed_off - from),
+                                 SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE);
         if (rc != 0 && errno != EINTR && errno != ESPIPE && errno != ENOSYS) {
             return os_fail();
         }
-        f->flushed_off += ENV_BACKGROUND_CHUNK_BYTES;
     }
     return 0;
 }

@@ -118,6 +118,9 @@ MUST_USE int os_thread_start(const struct os_thread_options *opts, struct os_thr
 /* Stops the thread's loop after its current iteration, waits for `teardown` and the thread's exit,
  * and frees `t`. Call it on the thread that called os_thread_start. */
 void os_thread_join(struct os_thread *t);
+/* Runs `here` on this thread and `beside` on a new one, or afterward if none can be created. Returns
+ * when both have. For the tools only. */
+void os_run_both(void (*here)(void *arg), void (*beside)(void *arg), void *arg);
 
 /* ---- errors ---- */
 

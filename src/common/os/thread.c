@@ -133,3 +133,28 @@ void os_thread_join(struct os_thread *t)
     pthread_join(t->id, NULL);
     thread_free(t);
 }
+
+struct call {
+    void (*run)(void *arg);
+    void *arg;
+};
+
+static void *call_main(void *arg)
+{
+    const struct call *call = arg;
+    call->run(call->arg);
+    return NULL;
+}
+
+void os_run_both(void (*here)(void *arg), void (*beside)(void *arg), void *arg)
+{
+    struct call call = {beside, arg};
+    pthread_t id;
+    int err = os_pthread_create(&id, "beside", call_main, &call);
+    here(arg);
+    if (err == 0) {
+        pthread_join(id, NULL);
+    } else {
+        beside(arg);
+    }
+}

@@ -3,14 +3,14 @@
  * Maintenance.Snapshot: streams the database file (storage-formats 5.1).
  *
  * The call acquires a view of all applied entries. The worker pool reads the file in chunks
- * (bolt_copy_read) and updates the SHA-256 digest. The main thread sends each chunk by reference,
- * in messages of 32 KiB. At most two chunks are in memory: the stream drains one while the next is
- * read.
+ * (bolt_copy_read). The main thread sends each chunk by reference, in messages of 32 KiB, while a
+ * second job adds it to the SHA-256 digest. At most two chunks are in memory: one is hashed and
+ * drained while the next is read.
  *
- *     view -> [read chunk -> send messages]* -> digest
+ *     view -> [read chunk -> hash and send it]* -> digest
  *
- * While other requests arrive, each chunk is followed by a pause of twice its read time. The digest
- * uses most of one core, and the client that saves the file uses another.
+ * While other requests arrive, each chunk is followed by a pause of twice its read and hash time.
+ * The digest uses most of one core, and the client that saves the file uses another.
  *
  * Pages are verified against their checksums. The call is rejected if corruption is known.
  * Corruption found during the transfer ends the stream before the digest, because such a file could
@@ -34,7 +34,7 @@ enum {
     SNAPSHOT_MESSAGE_BYTES = 32768,
     SNAPSHOT_CHUNK_BYTES = 16 * SNAPSHOT_MESSAGE_BYTES,
     SNAPSHOT_HELD_BYTES = 2 * SNAPSHOT_CHUNK_BYTES,
-    SNAPSHOT_PAUSE_FACTOR = 2,     /* pause as a multiple of the read time */
+    SNAPSHOT_PAUSE_FACTOR = 2,     /* pause as a multiple of the work on a chunk */
     SNAPSHOT_CHUNK_MS = 50,        /* cap on the read time; the excess was CPU or disk wait */
     SNAPSHOT_BUSY_WINDOW_MS = 100, /* the member counts as busy this long after a request */
 };
@@ -52,6 +52,10 @@ struct snapshot {
     /* being read or sent; the stream may still reference the previous one */
     struct rcbuf *chunk;
     size_t chunk_offset;
+    struct rcbuf *hashing; /* the chunk of hash_job; NULL: that job is idle */
+    struct env_job hash_job;
+    uint64_t hash_started_ms, hash_ms; /* hash_ms: duration of the last one */
+    bool awaits_hash;                  /* `chunk` is read, and hash_job has not begun with it */
     uint64_t total;
     uint64_t read_offset;
     uint64_t sent;
@@ -68,9 +72,12 @@ struct snapshot {
     bool is_reading;
 };
 
-static void snapshot_free(struct snapshot *sn)
+static void snapshot_free_if_idle(struct snapshot *sn)
 {
     uint8_t digest[SHA256_BYTES];
+    if (sn->is_reading || sn->hashing != NULL) {
+        return;
+    }
     if (sn->sha != NULL) {
         sha256_finish(sn->sha, digest);
     }
@@ -94,9 +101,7 @@ static void snapshot_end(struct snapshot *sn)
     client_quota_release(grpc_call_quota(sn->call), CLIENT_QUOTA_UNSENT_BYTES, SNAPSHOT_HELD_BYTES);
     ((void **)grpc_call_user(sn->call))[1] = NULL;
     sn->call = NULL;
-    if (!sn->is_reading) {
-        snapshot_free(sn);
-    }
+    snapshot_free_if_idle(sn);
 }
 
 /* A fenced member holds the last open copy of its database, which a restart would destroy. */
@@ -136,12 +141,42 @@ static void chunk_run(struct env_job *job)
     sn->err = bolt_copy_read_verified(backend_view_tx(sn->view), &sn->scrub, sn->read_offset,
                                       chunk->data, chunk->len);
     if (sn->err == 0) {
-        sha256_update(sn->sha, chunk->data, chunk->len);
         sn->read_offset += chunk->len;
     }
 }
 
 static void send_some(struct snapshot *sn);
+
+static void hash_run(struct env_job *job)
+{
+    struct snapshot *sn = container_of(job, struct snapshot, hash_job);
+    sha256_update(sn->sha, sn->hashing->data, sn->hashing->len);
+}
+
+static void hash_done(struct env_job *job)
+{
+    struct snapshot *sn = container_of(job, struct snapshot, hash_job);
+    struct service *s = sn->service;
+    rcbuf_unref(sn->hashing);
+    sn->hashing = NULL;
+    sn->hash_ms = env_mono_ms(driver_env(s->driver)) - sn->hash_started_ms;
+    if (sn->call == NULL) {
+        snapshot_free_if_idle(sn);
+    } else if (!sn->is_reading) {
+        send_some(sn);
+    }
+    service_job_end(s);
+}
+
+static void hash_start(struct snapshot *sn)
+{
+    sn->awaits_hash = false;
+    sn->hashing = rcbuf_ref(sn->chunk);
+    sn->hash_started_ms = env_mono_ms(driver_env(sn->service->driver));
+    sn->hash_job.run = hash_run;
+    sn->hash_job.done = hash_done;
+    service_job_start(sn->service, &sn->hash_job);
+}
 
 static void schedule_next_read(struct snapshot *sn)
 {
@@ -150,10 +185,11 @@ static void schedule_next_read(struct snapshot *sn)
         sn->calls_seen = sn->service->calls_started;
         sn->last_busy_ms = now;
     }
-    uint64_t took = now - sn->read_started_ms;
+    uint64_t took = now - sn->read_started_ms + sn->hash_ms;
     took = took < SNAPSHOT_CHUNK_MS ? took : SNAPSHOT_CHUNK_MS;
     bool is_busy = now - sn->last_busy_ms < SNAPSHOT_BUSY_WINDOW_MS;
-    sn->next_read_ms = is_busy ? now + SNAPSHOT_PAUSE_FACTOR * took : now;
+    sn->next_read_ms =
+        is_busy ? now + u64_min(sn->hash_ms, took) + SNAPSHOT_PAUSE_FACTOR * took : now;
 }
 
 static void chunk_done(struct env_job *job)
@@ -162,7 +198,7 @@ static void chunk_done(struct env_job *job)
     struct service *s = sn->service;
     sn->is_reading = false;
     if (sn->call == NULL) {
-        snapshot_free(sn);
+        snapshot_free_if_idle(sn);
     } else if (sn->err != 0) {
         struct grpc_call *call = sn->call;
         bool is_corrupt = sn->err == ERR_CORRUPT;
@@ -176,6 +212,7 @@ static void chunk_done(struct env_job *job)
     } else {
         exec_of(sn)->ops->timer_start(exec_of(sn), &sn->stall_timer, LIMIT_PLAN_HOLD_MS);
         schedule_next_read(sn);
+        sn->awaits_hash = true;
         send_some(sn);
     }
     service_job_end(s);
@@ -281,6 +318,12 @@ static void send_some(struct snapshot *sn)
         service_reject(call, err);
         return;
     }
+    if (sn->awaits_hash) {
+        if (sn->hashing != NULL) {
+            return; /* continues in hash_done */
+        }
+        hash_start(sn);
+    }
     while (sn->chunk_offset < chunk->len && grpc_call_can_send(sn->call)) {
         size_t n = chunk->len - sn->chunk_offset;
         n = n < SNAPSHOT_MESSAGE_BYTES ? n : (size_t)SNAPSHOT_MESSAGE_BYTES;
@@ -294,7 +337,7 @@ static void send_some(struct snapshot *sn)
     }
     if (sn->sent < sn->total) {
         chunk_next(sn);
-    } else {
+    } else if (sn->hashing == NULL) {
         send_digest(sn);
     }
 }

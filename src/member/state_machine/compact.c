@@ -118,12 +118,24 @@ static bool run_slice(struct state_machine *m)
     return pause_ms == 0;
 }
 
+static void rate_floor_update(struct state_machine *m)
+{
+    const struct db_generation *g = m->generation;
+    if (mvcc_compact_rev(g->store) != m->compaction.revision &&
+        mvcc_compact_state(g->store) != MVCC_COMPACT_IDLE) {
+        m->compaction.revision = mvcc_compact_rev(g->store);
+        rate_limiter_on_compaction(g->options->rate_limiter, backend_size_in_use_bytes(g->backend),
+                                   m->now_ms);
+    }
+}
+
 bool state_machine_compact_step(struct state_machine *m, struct mvcc_hash **out_hash)
 {
     *out_hash = NULL;
     if (m->is_shutting_down || m->is_frozen) {
         return false;
     }
+    rate_floor_update(m);
     switch (mvcc_compact_state(m->generation->store)) {
     case MVCC_COMPACT_HASH: return hash_step(m, out_hash);
     case MVCC_COMPACT_RUN: return !state_machine_index_blocks_compaction(m) && run_slice(m);

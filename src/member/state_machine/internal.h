@@ -43,6 +43,7 @@ enum compact_hash_stage {
 
 struct state_machine_compaction {
     uint64_t next_slice_ms;
+    int64_t revision; /* of the last compaction that the rate limiter knows */
     struct mvcc_hash *hash;
     enum compact_hash_stage stage;
     uint64_t position;

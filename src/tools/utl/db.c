@@ -89,7 +89,7 @@ int utl_db_open(struct env *env, const char *path, bool is_read_only, uint64_t l
 
 /* ---- snapshot checksum ---- */
 
-static int checksum_append(struct env_file *f)
+static int checksum_append(struct env *env, struct env_file *f)
 {
     enum { BUFFER_BYTES = 1 << 20 };
     uint8_t *buffer = mem_alloc(BUFFER_BYTES);
@@ -97,10 +97,13 @@ static int checksum_append(struct env_file *f)
     struct sha256 *sha = sha256_create();
     uint64_t at = 0;
     size_t n;
-    int err;
-    while ((err = f->ops->read_at(f, buffer, BUFFER_BYTES, at, &n)) == 0 && n > 0) {
+    uint64_t size = 0;
+    struct utl_progress progress = utl_progress_start(env, "adding the checksum");
+    int err = f->ops->size(f, &size);
+    while (err == 0 && (err = f->ops->read_at(f, buffer, BUFFER_BYTES, at, &n)) == 0 && n > 0) {
         sha256_update(sha, buffer, n);
         at += n;
+        utl_progress_show(&progress, at, size);
     }
     sha256_finish(sha, sum);
     mem_free(buffer);
@@ -121,7 +124,7 @@ int utl_db_append_checksum(struct env *env, const char *path, struct buf *error)
     struct env_file *f;
     int err = d->ops->open(d, path, ENV_OPEN_READ | ENV_OPEN_WRITE, 0, &f);
     if (err == 0) {
-        err = checksum_append(f);
+        err = checksum_append(env, f);
         f->ops->close(f);
     }
     if (err != 0) {
@@ -225,7 +228,7 @@ static int checksum_check(struct env_disk *disk, const char *path, struct buf *e
     }
     err = snapshot_file_inspect(f, path, &has_checksum, error);
     if (err == 0 && has_checksum) {
-        err = snapshot_file_verify(f, path, error);
+        err = snapshot_file_verify(f, path, NULL, NULL, error);
     } else if (err == 0) {
         log_warn("this database file has no checksum, so a changed value can go unnoticed",
                  LOG_STR("path", path));

@@ -4,6 +4,9 @@
  */
 #include "os/os.h"
 #include "utl/utl.h"
+#include "base/progress.h"
+
+enum { PROGRESS_MS = 2000 };
 
 static void field_append(const struct log_field *field, struct buf *out)
 {
@@ -37,4 +40,25 @@ void utl_log_plainly(enum log_level min)
 {
     log_sink_set(on_line, NULL);
     log_level_set(min);
+}
+
+struct utl_progress utl_progress_start(struct env *env, const char *step)
+{
+    return (struct utl_progress){.env = env, .step = step, .start_ms = env_mono_ms(env)};
+}
+
+void utl_progress_show(void *progress, uint64_t done_bytes, uint64_t total_bytes)
+{
+    struct utl_progress *p = progress;
+    uint64_t elapsed_ms = env_mono_ms(p->env) - p->start_ms;
+    if (elapsed_ms - p->shown_after_ms < PROGRESS_MS) {
+        return;
+    }
+    struct buf line = BUF_INIT;
+    p->shown_after_ms = elapsed_ms;
+    buf_printf(&line, "%s: ", p->step);
+    progress_describe(&line, done_bytes, total_bytes, elapsed_ms);
+    buf_append_byte(&line, '\n');
+    (void)!os_write(OS_STDERR, buf_slice(&line));
+    buf_deinit(&line);
 }

@@ -158,6 +158,10 @@ int utl_restore_cmd(struct cli_ctx *ctx, struct env *env, bool is_etcd_name, str
     conf.initial_cluster = flag_cstr(ctx, "initial-cluster");
     conf.initial_cluster_token = flag_cstr(ctx, "initial-cluster-token");
     conf.initial_advertise_peer_urls = flag_cstr(ctx, "initial-advertise-peer-urls");
+    struct utl_progress progress = utl_progress_start(env, "restoring");
+    conf.on_progress = is_etcd_name ? NULL : utl_progress_show;
+    conf.progress_arg = &progress;
+    conf.run_both = os_run_both;
     conf.bump_revision = bump_by;
     conf.map_size = (uint64_t)cli_number(ctx, "initial-memory-map-size");
     conf.is_mark_compacted = is_mark_compacted;

@@ -63,48 +63,41 @@ static int open_without_checksum(struct source *s, struct env_disk *disk, const 
                : error_append(error, err, "%s has a corrupt structure. Use another source", name);
 }
 
-struct checksum_job {
-    struct env_job job;
+struct checked_open {
+    struct source *s;
     struct env *env;
     struct env_file *file;
     const char *name;
-    struct buf error;
-    int err;
+    struct buf reader_error, *error;
+    int reader_err, checksum_err;
 };
 
-static void checksum_run(struct env_job *job)
+static void index_build(void *arg)
 {
-    struct checksum_job *j = container_of(job, struct checksum_job, job);
-    j->err = snapshot_file_verify(j->file, j->name, &j->error);
+    struct checked_open *o = arg;
+    o->reader_err = source_reader_open(o->s, o->env->disk, o->name, &o->reader_error);
 }
 
-static void checksum_done(struct env_job *job)
+static void checksum_verify(void *arg)
 {
-    os_loop_stop(container_of(job, struct checksum_job, job)->env);
+    struct checked_open *o = arg;
+    struct utl_progress progress = utl_progress_start(o->env, "verifying the checksum");
+    o->checksum_err =
+        snapshot_file_verify(o->file, o->name, utl_progress_show, &progress, o->error);
 }
 
-/* Another thread verifies the file while this one builds the index. The tools' own env has none. */
-static int open_with_checksum(struct source *s, struct env_file *file, struct env_disk *disk,
+/* A wrong checksum is the cause of any other error. */
+static int open_with_checksum(struct source *s, struct env_file *file, struct env *env,
                               const char *name, struct buf *error)
 {
-    struct checksum_job j = {
-        .job = {.run = checksum_run, .done = checksum_done}, .file = file, .name = name};
-    size_t error_len = error->len;
-    int err = os_env_create(NULL, &j.env);
-    if (err != 0) {
-        return error_append(error, err, "cannot start a thread: %s", err_text(err));
+    struct checked_open o = {.s = s, .env = env, .file = file, .name = name, .error = error};
+    os_run_both(index_build, checksum_verify, &o);
+    if (o.checksum_err == 0) {
+        buf_append_slice(error, buf_slice(&o.reader_error));
     }
-    j.env->exec->ops->submit(j.env->exec, ENV_THREAD_WORKER, &j.job);
-    err = source_reader_open(s, disk, name, error);
-    os_loop_run(j.env);
-    os_env_destroy(j.env);
-    if (j.err != 0) { /* the cause of any other error */
-        error->len = error_len;
-        err = error_append(error, j.err, "%s", buf_cstr(&j.error));
-    }
-    buf_deinit(&j.error);
+    buf_deinit(&o.reader_error);
     s->verification = "checksum verified";
-    return err;
+    return o.checksum_err == 0 ? o.reader_err : o.checksum_err;
 }
 
 /* ---- files ---- */
@@ -116,19 +109,19 @@ static int fail_system(const char *verb, const char *path, int err, struct buf *
     return err;
 }
 
-static int plain_open(struct source *s, struct env_file *file, struct env_disk *disk,
-                      const char *name, struct buf *error)
+static int plain_open(struct source *s, struct env_file *file, struct env *env, const char *name,
+                      struct buf *error)
 {
     int err = snapshot_file_inspect(file, name, &s->has_checksum, error);
     if (err != 0) {
         return err;
     }
     if (s->has_checksum) {
-        return open_with_checksum(s, file, disk, name, error);
+        return open_with_checksum(s, file, env, name, error);
     }
     log_warn("a member's database file can lack its last writes; its data directory has them",
              LOG_STR("path", name));
-    return open_without_checksum(s, disk, name, error);
+    return open_without_checksum(s, env->disk, name, error);
 }
 
 static int decompress(struct env *env, struct env_file *from, const char *name, struct env_file *to,
@@ -136,9 +129,10 @@ static int decompress(struct env *env, struct env_file *from, const char *name, 
 {
     struct snapshot_stream stream = {.name = name, .file = from};
     struct buf chunk = BUF_INIT;
-    uint64_t offset = 0, logged_ms = env_mono_ms(env);
-    int err;
-    while ((err = snapshot_stream_read(&stream, &chunk, error)) == 0 && chunk.len > 0) {
+    uint64_t offset = 0, size = 0;
+    struct utl_progress progress = utl_progress_start(env, "decompressing");
+    int err = from->ops->size(from, &size);
+    while (err == 0 && (err = snapshot_stream_read(&stream, &chunk, error)) == 0 && chunk.len > 0) {
         const struct slice bytes = buf_slice(&chunk);
         err = to->ops->write_at(to, &bytes, 1, offset);
         if (err != 0) {
@@ -149,10 +143,7 @@ static int decompress(struct env *env, struct env_file *from, const char *name, 
         offset += chunk.len;
         buf_clear(&chunk);
         os_loop_run_for(env, 0); /* handles Ctrl-C */
-        if (env_mono_ms(env) - logged_ms >= PROGRESS_MS) {
-            logged_ms = env_mono_ms(env);
-            log_info("decompressing", LOG_U64("MiB", offset >> 20));
-        }
+        utl_progress_show(&progress, stream.offset, size);
     }
     buf_deinit(&chunk);
     snapshot_stream_deinit(&stream);
@@ -173,7 +164,7 @@ static int compressed_open(struct source *s, struct env *env, struct env_file *f
     }
     err = decompress(env, from, name, copy, error);
     if (err == 0) {
-        err = plain_open(s, copy, env->disk, name, error);
+        err = plain_open(s, copy, env, name, error);
     }
     copy->ops->close(copy);
     return err;
@@ -190,7 +181,7 @@ static int file_open(struct source *s, struct env *env, const char *path, struct
         return fail_system("open", path, err, error);
     }
     s->file = mem_strdup(path);
-    err = plain_open(s, file, env->disk, path, error);
+    err = plain_open(s, file, env, path, error);
     if (err == ERR_UNSUPPORTED && s->tx == NULL) {
         error->len = error_len;
         err = dir->copy != NULL ? 0 : tmpdir_open(dir, env, tmp, error);

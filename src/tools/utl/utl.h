@@ -26,6 +26,17 @@
  * an emergency call it, except under etcd's names. */
 void utl_log_plainly(enum log_level min);
 
+struct utl_progress {
+    struct env *env;
+    const char *step;
+    uint64_t start_ms, shown_after_ms;
+};
+
+/* Begins a step, whose name is borrowed. */
+struct utl_progress utl_progress_start(struct env *env, const char *step);
+/* A progress_fn for a struct utl_progress. Prints a line to stderr every 2 s. Thread: any. */
+void utl_progress_show(void *progress, uint64_t done_bytes, uint64_t total_bytes);
+
 /* The flags of `snapshot restore`. */
 extern const struct cli_flag utl_restore_flags[];
 

@@ -178,12 +178,41 @@ static void refunded_budget_is_available_again(void **state)
     assert_int_equal(rate_limiter_request(NULL, RATE_LIMITER_DEFRAG, 77, PAGE, 1), 77);
 }
 
+/* Returns when a member whose event loop is always slow has been granted `bytes`. */
+static uint64_t compact_while_congested(struct rate_limiter *p, uint64_t bytes, uint64_t now_ms)
+{
+    for (; bytes > 0; now_ms += 10) {
+        rate_limiter_on_client(p, now_ms);
+        rate_limiter_on_loop_time(p, 10000000);
+        (void)rate_limiter_request(p, RATE_LIMITER_SCRUB, MIB, PAGE, now_ms);
+        bytes -=
+            PAGE * rate_limiter_request(p, RATE_LIMITER_COMPACTION, bytes / PAGE, PAGE, now_ms);
+    }
+    return now_ms;
+}
+
+static void a_compaction_ends_in_half_of_its_interval(void **state)
+{
+    (void)state;
+    const uint64_t size = 512 * MIB;
+    struct rate_limiter p;
+    rate_limiter_init(&p, 0);
+    rate_limiter_on_compaction(&p, size, 1);
+    assert_in_range(compact_while_congested(&p, 2 * size, 1), 140000, 151000);
+    rate_limiter_on_compaction(&p, size, 200000);
+    assert_in_range(compact_while_congested(&p, 2 * size, 200000), 290000, 301000);
+    rate_limiter_init(&p, 2 * MIB); /* the operator's maximum wins */
+    rate_limiter_on_compaction(&p, size, 1);
+    assert_true(compact_while_congested(&p, 2 * size, 1) > 512000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(rate_adapts_to_conditions),
         cmocka_unit_test(the_default_maximum_yields_to_the_write_rate),
         cmocka_unit_test(baseline_follows_sustained_latency),
+        cmocka_unit_test(a_compaction_ends_in_half_of_its_interval),
         cmocka_unit_test(no_consumer_starves),
         cmocka_unit_test(only_clients_cause_a_limit),
         cmocka_unit_test(an_idle_member_reaches_a_fixed_maximum),

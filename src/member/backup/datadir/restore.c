@@ -31,8 +31,9 @@
 #include "snap/snap.h"
 #include "wal/wal.h"
 #include "backup/datadir/snapshot_file.h"
+#include "base/bytes.h"
 
-enum { COPY_BYTES = 1 << 20, SECTOR_BYTES = 512, DB_MODE = 0600 };
+enum { COPY_BYTES = 8 << 20, SECTOR_BYTES = 512, DB_MODE = 0600 };
 enum { TERM = 1 }; /* of a new cluster's initial entries and snapshot */
 
 struct restore {
@@ -174,28 +175,63 @@ static int copy_open(struct copy *c)
     return copy_create(c, r->dir.tmp_db_path);
 }
 
+/* While `current` is hashed, it is also written, and `next` is read. */
+struct pipeline {
+    struct copy *c;
+    struct sha256 *sha;
+    struct buf current, next;
+    uint64_t offset; /* of `current` */
+    int err;
+};
+
+static void pipeline_hash(void *arg)
+{
+    const struct pipeline *p = arg;
+    sha256_update(p->sha, p->current.data, p->current.len);
+}
+
+static void pipeline_transfer(void *arg)
+{
+    struct pipeline *p = arg;
+    const struct copy *c = p->c;
+    const struct slice part = buf_slice(&p->current);
+    uint64_t at = p->offset + part.len;
+    size_t len = (size_t)u64_min(c->size - at, COPY_BYTES);
+    buf_clear(&p->next);
+    p->err = part.len == 0 ? 0 : c->to->ops->write_at(c->to, &part, 1, p->offset);
+    if (p->err != 0 || len == 0) {
+        return;
+    }
+    buf_reserve(&p->next, len);
+    p->err = c->from->ops->read_at(c->from, p->next.data, len, at, &p->next.len);
+    if (p->err == 0 && p->next.len == 0) {
+        p->err = ERR_TRUNCATED;
+    }
+}
+
 static int copy_bytes(struct copy *c)
 {
-    uint8_t *chunk = mem_alloc(COPY_BYTES);
-    struct sha256 *sha = sha256_create();
-    int err = 0;
-    for (uint64_t at = 0; err == 0 && at < c->size;) {
-        size_t n = c->size - at < COPY_BYTES ? (size_t)(c->size - at) : COPY_BYTES;
-        size_t got = 0;
-        err = c->from->ops->read_at(c->from, chunk, n, at, &got);
-        if (err == 0 && got == 0) {
-            err = ERR_TRUNCATED;
+    const struct restore_conf *conf = c->r->conf;
+    struct pipeline p = {.c = c, .sha = sha256_create()};
+    while (p.err == 0 && p.offset < c->size) {
+        if (conf->run_both != NULL) {
+            conf->run_both(pipeline_transfer, pipeline_hash, &p);
+        } else {
+            pipeline_hash(&p);
+            pipeline_transfer(&p);
         }
-        struct slice part = slice_make(chunk, got);
-        if (err == 0) {
-            sha256_update(sha, chunk, got);
-            err = c->to->ops->write_at(c->to, &part, 1, at);
+        const struct buf done = p.current;
+        p.offset += done.len;
+        p.current = p.next;
+        p.next = done;
+        if (conf->on_progress != NULL) {
+            conf->on_progress(conf->progress_arg, p.offset, c->size);
         }
-        at += got;
     }
-    sha256_finish(sha, c->got);
-    mem_free(chunk);
-    return err == 0 ? 0 : fail_os(c->r, err, "copy", c->r->conf->file);
+    sha256_finish(p.sha, c->got);
+    buf_deinit(&p.current);
+    buf_deinit(&p.next);
+    return p.err == 0 ? 0 : fail_os(c->r, p.err, "copy", conf->file);
 }
 
 static void append_hash(struct buf *out, const uint8_t *sum)

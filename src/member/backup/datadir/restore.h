@@ -9,6 +9,7 @@
 #define BACKUP_DATADIR_RESTORE_H
 
 #include "env/env.h"
+#include "base/progress.h"
 
 struct compat_rules;
 
@@ -17,6 +18,10 @@ struct restore_conf {
     struct env_disk *disk;
     /* appends the reason for the last failed disk call; NULL: use the error code's text */
     void (*append_errno)(struct buf *error);
+    /* as os_run_both; NULL: use one thread */
+    void (*run_both)(void (*here)(void *arg), void (*beside)(void *arg), void *arg);
+    progress_fn *on_progress; /* of the copy; may be NULL */
+    void *progress_arg;
     const char *file;
     const char *name;
     const char *initial_cluster;

@@ -110,7 +110,8 @@ int snapshot_file_fail_checksum(const char *name, struct buf *error)
                         "%s is corrupt: its checksum does not match. " COPY_AGAIN, name);
 }
 
-int snapshot_file_verify(struct env_file *f, const char *name, struct buf *error)
+int snapshot_file_verify(struct env_file *f, const char *name, progress_fn *on_progress, void *arg,
+                         struct buf *error)
 {
     struct buf chunk = BUF_INIT;
     struct sha256 *sha = sha256_create();
@@ -122,6 +123,9 @@ int snapshot_file_verify(struct env_file *f, const char *name, struct buf *error
         err = chunk_append(f, at, (size_t)u64_min(size - at, CHUNK_BYTES), &chunk);
         sha256_update(sha, chunk.data, chunk.len);
         buf_clear(&chunk);
+        if (on_progress != NULL) {
+            on_progress(arg, at, size);
+        }
     }
     sha256_finish(sha, sum);
     if (err == 0) {

@@ -15,8 +15,10 @@
  * ERR_TRUNCATED, or the disk's. */
 MUST_USE int snapshot_file_inspect(struct env_file *f, const char *name, bool *out_has_checksum,
                                    struct buf *error);
-/* Verifies the checksum of a file that has one. Returns ERR_CHECKSUM or a disk error. */
-MUST_USE int snapshot_file_verify(struct env_file *f, const char *name, struct buf *error);
+/* Verifies the checksum of a file that has one. `on_progress` may be NULL. Returns ERR_CHECKSUM or a
+ * disk error. */
+MUST_USE int snapshot_file_verify(struct env_file *f, const char *name, progress_fn *on_progress,
+                                  void *arg, struct buf *error);
 /* Appends the text for a wrong checksum, and returns ERR_CHECKSUM. */
 int snapshot_file_fail_checksum(const char *name, struct buf *error);
 
@@ -26,8 +28,7 @@ struct snapshot_stream {
     struct env_file *file; /* NULL: the input comes from `read` */
     restore_read_fn *read;
     void *arg;
-    /* Private. */
-    uint64_t offset;
+    uint64_t offset; /* bytes read from the input; the later fields are private */
     struct buf input;
     size_t input_used;
     void *gzip, *zstd;
