@@ -254,6 +254,25 @@ static int pod_load(struct ctl *c, struct local_member *m)
     return 0;
 }
 
+static int unit_load(struct ctl *c, struct service_unit *u)
+{
+    struct strv files = {0};
+    int rc = 0;
+    strv_split(&files, ctl_service_value(&u->properties, "FragmentPath"), ' ');
+    strv_split(&files, ctl_service_value(&u->properties, "DropInPaths"), ' ');
+    for (size_t i = 0; rc == 0 && i < files.count; i++) {
+        if (files.items[i][0] == '/') {
+            rc = ctl_require_root_only(c, u->name, files.items[i]);
+        }
+    }
+    strv_deinit(&files);
+    if (rc != 0) {
+        return rc;
+    }
+    u->accepts_any_flags = true;
+    return ctl_service_load(c, u);
+}
+
 int local_member_load(struct ctl *c, struct local_member *m)
 {
     m->user = ctl_service_value(&m->unit.properties, "User");
@@ -263,8 +282,7 @@ int local_member_load(struct ctl *c, struct local_member *m)
     if (m->kind != LOCAL_UNIT) {
         return 0;
     }
-    m->unit.accepts_any_flags = true;
-    int rc = ctl_service_load(c, &m->unit);
+    int rc = unit_load(c, &m->unit);
     const char *file = local_member_setting(m, "ETCD_CONFIG_FILE");
     if (rc != 0 || file[0] == '\0') {
         return rc;

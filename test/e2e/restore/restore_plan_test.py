@@ -48,7 +48,9 @@ def test_the_printed_commands_restore_etcd(t):
     for m in c.machines:
         m.sh('systemctl kill -s KILL etcd; systemctl stop etcd')
     c.machines = [m1]
-    paste(plan(m1, '--from-disk --command-timeout=100ms --initial-cluster m1=https://10.0.0.1:2380')[0], c.machines)
+    alone = '--from-disk --command-timeout=100ms --initial-cluster m1=https://10.0.0.1:2380'
+    fails(m1, f'cairnctl restore {alone} --yes', '--excluded-are-off')
+    paste(plan(m1, f'{alone} --excluded-are-off')[0], c.machines)
     assert c.wait() and c.json('get /registry/ --prefix')['count'] == 2
     fails(m1, 'cairnctl restore s.db.gz --command-timeout=100ms --yes', 'lacks members of the source')
 
@@ -90,3 +92,25 @@ def test_the_rescue_page(t):
     m1.sh(f'cp {t.bin("cairnutl")} /usr/local/bin; cairnctl put a 1\n{stop}\ntruncate -s 8192 /var/lib/etcd/member/snap/db\n{recover}')
     paste(plan(m1, restore.strip().removeprefix('cairnctl restore'), r'yes\nyes\n')[0], c.machines)
     assert c.wait() and c.json('get a')['count'] == 1
+
+
+def test_mistakes_and_unusual_units(t):
+    c = OwnUnits(t, t.bin('cairn'), ['m1'])
+    (m1,), unit, wal = c.machines, '/etc/systemd/system/etcd.service', '/var/lib/etcd/member/wal'
+    c.wait()
+    m1.sh(f'cairnctl snapshot save s.db; cp {unit} unit; printf "[Unit]\nRequires=etcd.service\n[Service]\nExecStart=sleep 600" '
+          '> /etc/systemd/system/api.service; systemctl start api')
+    (prepare, replace, start), unused = plan(m1, 's.db')[0], plan(m1, 's.db')[0]
+    reset = f'rm {unit}; cp unit {unit}; systemctl daemon-reload'
+    for change, text, undo in ((f'mount --bind {wal} {wal}', 'mount point', f'umount {wal}'), (f'chown nobody {unit}', 'other than root', reset),
+                               (f'echo BindPaths=/mnt:/var/lib/etcd >> {unit}', 'BindPaths', reset)):
+        fails(m1, f'{change}; systemctl daemon-reload\n{prepare}', text)
+        m1.sh(undo)
+    m1.sh(prepare)
+    fails(m1, f'sed -i s,/var/lib/etcd,/mnt, {unit}; systemctl daemon-reload\n{replace}', 'has changed since phase 1')
+    m1.sh(f'{reset}\n{replace}')
+    fails(m1, f'mv /var/lib/etcd/member /var/lib\n{start}', 'the restored data is gone')
+    m1.sh(f'mv /var/lib/member /var/lib/etcd\n{start}')
+    c.wait()
+    m1.sh('systemctl is-active api')
+    fails(m1, unused[0], 'another restore has used this revision')

@@ -366,11 +366,24 @@ static int members_adopt(struct plan *p, const char *list)
     return rc;
 }
 
+/* Omitted members that run would go on serving the old cluster. */
+static int members_accept(struct plan *p, const char *list)
+{
+    const char *known = p->current.voters != NULL ? p->current.voters : p->stored.voters;
+    int rc = members_adopt(p, list);
+    if (rc != 0 || !has_self(p, known) || initial_cluster_is_subset(known, list) ||
+        cli_bool(p->c->cli, "excluded-are-off")) {
+        return rc;
+    }
+    buf_printf(&p->c->err, "--initial-cluster omits some of the members %s\n", quoted(p, known));
+    return confirm(p, "Are those off, and will they stay off?", "--excluded-are-off");
+}
+
 static int members_choose(struct plan *p)
 {
     struct buf *err = &p->c->err;
     if (cli_is_changed(p->c->cli, "initial-cluster")) {
-        return members_adopt(p, flag_of(p, "initial-cluster"));
+        return members_accept(p, flag_of(p, "initial-cluster"));
     }
     if (p->current.voters != NULL && has_self(p, p->stored.voters) &&
         !initial_cluster_is_subset(p->stored.voters, p->current.voters)) {
@@ -430,7 +443,7 @@ static int start_choose(struct plan *p)
 
 static int flags_check(struct plan *p)
 {
-    static const char *const flags[] = {"cancel", "drop-leases", "resume", "without"};
+    static const char *const flags[] = {"cancel", "drop-leases", "dry-run", "resume", "without"};
     struct cli_ctx *cli = p->c->cli;
     for (size_t i = 0; i < ARRAY_LEN(flags); i++) {
         if (cli_is_changed(cli, flags[i])) {

@@ -18,7 +18,10 @@ enum { HOST_BYTES = 256 };
 #define MANAGER "kube-controller-manager"
 #define MANAGER_MANIFEST KUBEADM_DIR "/manifests/" MANAGER ".yaml"
 #define MANAGER_STOPPED_MANIFEST KUBEADM_DIR "/" MANAGER ".yaml.stopped"
+#define STOPPED_UNITS "/run/cairnctl-stopped-units"
 #define MANAGER_STOPPED_UNIT "/run/" MANAGER ".stopped"
+
+#define RESTORE_MANUALLY "See docs/how-to/etcd-commands.md#restore-a-snapshot"
 
 #define BEGIN "sh -eu <<'EOF'\nfail() { echo \"Error: $*\" >&2; exit 1; }\n"
 #define ENTER                                                                                      \
@@ -78,6 +81,24 @@ static int directory_resolve(struct ctl *c, const struct local_member *m, const 
     return rc;
 }
 
+/* Moving such a directory aside would leave its disk, which then returns with the old data. */
+static int layout_check(struct ctl *c, const char *data_dir)
+{
+    static const char *const names[] = {"member", "member/snap", "member/wal"};
+    for (size_t i = 0; i < ARRAY_LEN(names); i++) {
+        const char *path = ctl_format(c, "%s/%s", data_dir, names[i]);
+        struct env_stat stat;
+        if (c->env->disk->ops->stat(c->env->disk, path, &stat) == 0 &&
+            (stat.is_link || os_is_mount_point(path))) {
+            return cli_fail(&c->fail, CLI_RC_ERROR,
+                            "%s is a mount point or a link, which the printed commands cannot "
+                            "replace. " RESTORE_MANUALLY,
+                            path);
+        }
+    }
+    return 0;
+}
+
 static int variables_append(struct ctl *c, const struct local_member *m, struct buf *out)
 {
     const char *data_dir = local_member_setting(m, "ETCD_DATA_DIR");
@@ -87,6 +108,10 @@ static int variables_append(struct ctl *c, const struct local_member *m, struct 
     if (rc == 0 && wal_dir[0] != '\0') {
         rc = directory_resolve(c, m, &wal_dir);
     }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = layout_check(c, data_dir);
     if (rc != 0) {
         return rc;
     }
@@ -105,6 +130,14 @@ static int variables_append(struct ctl *c, const struct local_member *m, struct 
 static int settings_check(struct ctl *c, const struct local_member *m)
 {
     static const char *const forbidden[] = {"force-new-cluster", "join", "standby-of"};
+    static const char *const mounts[] = {"BindPaths", "RootDirectory", "RootImage"};
+    for (size_t i = 0; i < ARRAY_LEN(mounts); i++) {
+        if (ctl_service_value(&m->unit.properties, mounts[i])[0] != '\0') {
+            return cli_fail(&c->fail, CLI_RC_ERROR,
+                            "%s has %s=, so its directories may be elsewhere. " RESTORE_MANUALLY,
+                            m->origin, mounts[i]);
+        }
+    }
     for (size_t i = 0; i < ARRAY_LEN(forbidden); i++) {
         const char *value = setting_or(m, ctl_variable_of_flag(c, forbidden[i]), "false");
         if (strcmp(value, "false") != 0) {
@@ -171,6 +204,12 @@ static void machine_check_append(struct buf *out, const struct restore_script *s
                "  *) fail \"this machine's member $NAME=$PEER_URLS is not part of this restore\"\n"
                "esac\n[ %s \"$UNIT\" ] || fail 'these commands are for a %s'\n",
                s->is_static_pod ? "-z" : "-n", s->is_static_pod ? "static pod" : "systemd unit");
+    if (s->is_static_pod) {
+        buf_append_cstr(out, "! grep -lsF -e \"peer-urls=$PEER_URLS\" " KUBEADM_DIR
+                             "/manifests/* | grep -vx " KUBEADM_MANIFEST
+                             " ||\n  fail 'the kubelet would start that copy of the manifest. "
+                             "Move it to another directory'\n");
+    }
     if (s->members->count == 1) {
         char host[HOST_BYTES];
         os_hostname(host, sizeof(host));
@@ -187,6 +226,12 @@ static void prepare_append(struct buf *out, const struct restore_script *s)
     shell_word_append(out, s->command.program);
     buf_printf(out, " restore --show-member)\neval \"$MEMBER\"\nTOKEN=%s\n", s->command.token);
     machine_check_append(out, s);
+    buf_printf(out,
+               "[ ! -e " RESTORE_STATE_FILE " ] || (. " RESTORE_STATE_FILE
+               "; [ $TOKEN = %s ] || [ $START_REVISION -lt %" PRId64 " ]) ||\n"
+               "  fail 'another restore has used this revision. Run `cairnctl restore` again, on "
+               "this machine'\n",
+               s->command.token, s->start_revision);
     buf_append_cstr(out, "[ \"$(tail -c 32 ");
     shell_word_append(out, s->command.file);
     buf_printf(
@@ -200,14 +245,15 @@ static void prepare_append(struct buf *out, const struct restore_script *s)
         out, &s->command,
         " --name \"$NAME\" --initial-advertise-peer-urls \"$PEER_URLS\" \\\n    --data-dir part "
         "${WAL_DIR:+--wal-dir part/wal}");
-    buf_printf(out,
-               " 2> log || fail \"$(cat log)\"\n"
-               "  chown -hR \"$OWNER\" part\n"
-               "  printf '%%s\\n' \"$MEMBER\" TOKEN=$TOKEN START_REVISION=%" PRId64 " > state\n"
-               "  install -m 0600 state " RESTORE_STATE_FILE "\n"
-               "  mv -T part new\nfi\n"
-               "echo \"Phase 1 is done on $NAME.\"\nEOF\n",
-               s->start_revision);
+    buf_printf(
+        out,
+        " 2> log || fail \"$(tail -n 1 log). Check the space, and copy the snapshot again\"\n"
+        "  chown -hR \"$OWNER\" part\n"
+        "  printf '%%s\\n' \"$MEMBER\" TOKEN=$TOKEN START_REVISION=%" PRId64 " > state\n"
+        "  install -m 0600 state " RESTORE_STATE_FILE "\n"
+        "  mv -T part new\nfi\n"
+        "echo \"Phase 1 is done on $NAME.\"\nEOF\n",
+        s->start_revision);
 }
 
 static void later_phase_begin(struct buf *out, const struct restore_script *s, const char *title)
@@ -217,10 +263,23 @@ static void later_phase_begin(struct buf *out, const struct restore_script *s, c
                " || fail 'phase 1 has not run here, or a later restore has begun'\n"
                ". " RESTORE_STATE_FILE "\n" ENTER "[ -d new ] || fail 'repeat phase 1'\n",
                title, s->command.token);
+    buf_append_cstr(out, "! ");
+    shell_word_append(out, s->command.program);
+    buf_append_cstr(
+        out,
+        " restore --show-member 2> /dev/null | grep -vxFf " RESTORE_STATE_FILE
+        " ||\n  fail 'that setting has changed since phase 1. Run `cairnctl restore` again'\n");
 }
 
 static void replace_append(struct buf *out, const struct restore_script *s)
 {
+    /* systemd also stops the units that require it, such as kube-apiserver. */
+    static const char stop_unit[] =
+        "for unit in $(systemctl list-dependencies --reverse --all --plain \"$UNIT\" | grep -o '[^ "
+        "]*[.]service$'); do\n"
+        "  case $(systemctl is-active \"$unit\") in activ*) echo \"$unit\" >> " STOPPED_UNITS
+        "; esac\n"
+        "done\nsystemctl stop \"$UNIT\"\n";
     static const char stop_pod[] =
         "[ ! -e " KUBEADM_MANIFEST " ] || mv --backup=numbered " KUBEADM_MANIFEST
         " " KUBEADM_STOPPED_MANIFEST "\n"
@@ -251,19 +310,22 @@ static void replace_append(struct buf *out, const struct restore_script *s)
         "  chown \"$OWNER\" /dev/fd/3/\n  sync -f /dev/fd/3/\nfi\n"
         "chown \"$OWNER\" ..\nmv -T new/member ../member\nsync -f .\n"
         "echo \"Phase 2 is done on $NAME. The old data is in $PWD/$OLD.\"\nEOF\n",
-        s->is_static_pod ? stop_pod : "systemctl stop \"$UNIT\"\n");
+        s->is_static_pod ? stop_pod : stop_unit);
 }
 
 static void start_append(struct buf *out, const struct restore_script *s)
 {
     static const char start_pod[] =
         "[ -e " KUBEADM_MANIFEST " ] || mv " KUBEADM_STOPPED_MANIFEST " " KUBEADM_MANIFEST "\n";
-    static const char start_unit[] = "systemctl reset-failed \"$UNIT\" 2> /dev/null || "
-                                     "true\nsystemctl start --no-block \"$UNIT\"\n";
+    static const char start_unit[] = "systemctl reset-failed \"$UNIT\" 2> /dev/null || true\n"
+                                     "systemctl start --no-block \"$UNIT\" $(cat " STOPPED_UNITS
+                                     " 2> /dev/null)\nrm -f " STOPPED_UNITS "\n";
     later_phase_begin(out, s, "3: start the member, and then the controller manager.");
     buf_printf(
         out,
-        "[ ! -e new/member ] || fail 'run phase 2 on all machines first'\n%s"
+        "[ ! -e new/member ] || fail 'run phase 2 on all machines first'\n"
+        "[ -f ../member/snap/db ] || fail 'the restored data is gone. Run `cairnctl restore` "
+        "again'\n%s"
         "[ ! -e " MANAGER_STOPPED_MANIFEST " ] ||\n  mv " MANAGER_STOPPED_MANIFEST
         " " MANAGER_MANIFEST "\n"
         "if [ -e " MANAGER_STOPPED_UNIT " ]; then\n"
