@@ -35,8 +35,8 @@ has_option = grep -qF '"name": "$(1)", "value": $(2),' $(BUILD)/meson-info/intro
 # A directory from an older checkout may not know the option yet.
 learn_option = grep -qF '"name": "$(1)",' $(BUILD)/meson-info/intro-buildoptions.json || ninja -C $(BUILD) build.ninja
 set_option = $(call has_option,$(1),$(2)) || { $(call learn_option,$(1)) && meson configure $(BUILD) -D$(1)=$(or $(3),$(2)); }
-# A first `make run`, `make test` or `make cluster` compiles with -O1, which is much faster. Other targets raise that to -O2.
-ifeq ($(CI)$(MESON_OPTS)$(filter-out run test cluster,$(or $(MAKECMDGOALS),all)),)
+# A first `make run`, `make demo`, `make test` or `make cluster` compiles with -O1, which is much faster. Other targets raise that to -O2.
+ifeq ($(CI)$(MESON_OPTS)$(filter-out run demo test cluster,$(or $(MAKECMDGOALS),all)),)
 export QUICK_BUILD = -Doptimization=1
 endif
 optimize = $(if $(QUICK_BUILD),,! $(call has_option,optimization,"1") || meson configure $(BUILD) -Doptimization=2)
@@ -60,11 +60,17 @@ help-all:
 ### Start here
 
 ## run            run a single member on 127.0.0.1:2379, with data in ./default.etcd
-run:
-	@[ -e $(BUILD)/bin/cairn ] || echo "Building the programs; the first build takes about a minute on two cores." >&2
-	@$(MAKE) --no-print-directory programs
-	@echo "Starting a member on http://127.0.0.1:2379; Ctrl-C stops it." >&2
-	@exec $(BUILD)/bin/cairn $(ARGS)
+run: quiet-programs
+	@exec $(PYTHON) tools/setup/run.py $(BUILD) $(ARGS)
+
+## demo           take three members through a failover, an undelete and a restore (under a minute)
+demo: quiet-programs
+	@tools/setup/deps.sh cluster
+	@exec $(PYTHON) tools/setup/demo.py --build $(BUILD) $(ARGS)
+
+.PHONY: demo quiet-programs
+quiet-programs: program-deps
+	@$(PYTHON) tools/setup/run.py $(BUILD) --only-build
 
 ## test           run the unit tests, 50 simulator seeds and the basic end-to-end tests (a few minutes)
 test:
@@ -107,7 +113,7 @@ install: $(BUILD)/build.ninja
 
 ## clean          remove the build directories
 clean:
-	@rm -rf build build-whole build-static* build-asan build-tsan build-cov build-fuzz* build-mutants
+	@rm -rf build build-logs build-whole build-static* build-asan build-tsan build-cov build-fuzz* build-mutants
 
 ### Build
 

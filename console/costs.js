@@ -67,8 +67,8 @@ export class Costs {
   drawSlow(all) {
     const slowest = [...all].sort((a, b) => Number(b.took_ns) - Number(a.took_ns)).slice(0, ROWS);
     // The age of a request is not part of the compared data, so it causes no redraw.
-    this.render(this.slow, slowest.map((s) => [s.took_ns, s.key]), () => table('Slowest requests',
-      'On this member, in the last 10 minutes.', ['Request', 'Latency', 'Slowest stage', 'Client'], slowest.map((s) => {
+    this.render(this.slow, [this.member, slowest.map((s) => [s.took_ns, s.key])], () => table('Slowest requests',
+      `On ${this.member}, in the last 10 minutes.`, ['Request', 'Latency', 'Slowest stage', 'Client'], slowest.map((s) => {
         const [part, text] = STAGES.reduce((a, b) => (Number(s[`${b[0]}_ns`] || 0) > Number(s[`${a[0]}_ns`] || 0) ? b : a));
         return el('tr', {}, name(`${s.method} ${keyText(bytesOf(s.key))}`), cell('Latency', span(Number(s.took_ns) / 1e9)),
           cell('Slowest stage', `${text}, ${span(Number(s[`${part}_ns`] || 0) / 1e9)}`), cell('Client', clientText(s.client)));

@@ -10,6 +10,8 @@ const PAGE = 100;
 const REQUESTS_MAX = 40;  // per page
 const COUNTS_MAX = 64; // ranges per transaction; --max-txn-ops defaults to 128
 const VERSIONS_PER_LOAD = 10;
+const SEARCH_BATCH = 2000;
+const SEARCH_KEYS_MAX = 50000; // read per page of results
 const SLASH = 47;
 
 const startsWith = (a, b) => b.every((x, i) => a[i] === x);
@@ -49,6 +51,25 @@ async function pageOf(prefix, start, isFlat) {
   return { rows, next, total };
 }
 
+// Like pageOf, for the keys whose names contain `text`. A slash at its end also matches the end of a name, so /prod/ finds a namespace
+// and its objects. `total` counts the keys from `start` on, and `read` those that were searched.
+async function matchesOf(text, start) {
+  const page = { rows: [], next: start || Uint8Array.of(0), total: null, read: 0 };
+  while (page.next && page.read < SEARCH_KEYS_MAX) {
+    const response = await call('kv/range', { key: base64Of(page.next), range_end: base64Of(Uint8Array.of(0)), limit: SEARCH_BATCH, keys_only: true });
+    page.total ??= Number(response.count || 0);
+    for (const kv of response.kvs || []) {
+      if (page.rows.length >= PAGE) return page;
+      const key = bytesOf(kv.key);
+      if (`${keyText(key)}/`.includes(text)) page.rows.push({ key, kv, isMatch: true });
+      page.read++;
+      page.next = Uint8Array.from([...key, 0]);
+    }
+    if (!response.more) page.next = null;
+  }
+  return page;
+}
+
 async function countDirectories(rows) {
   for (let i = 0; i < rows.length; i += COUNTS_MAX) {
     const some = rows.slice(i, i + COUNTS_MAX);
@@ -67,10 +88,11 @@ export class Keys {
     this.root = root;
     this.context = context;
     this.field = el('input', {
-      id: 'prefix', type: 'search', placeholder: 'All keys', autocapitalize: 'none', autocomplete: 'off',
-      spellcheck: 'false', 'aria-label': 'Key prefix',
+      id: 'prefix', type: 'search', placeholder: 'A prefix, or a part of a name such as a namespace', autocapitalize: 'none', autocomplete: 'off',
+      spellcheck: 'false', 'aria-label': 'Key prefix or search text',
     });
     this.flat = el('input', { type: 'checkbox', onchange: () => this.list() });
+    this.inside = el('input', { type: 'checkbox', id: 'inside', onchange: () => this.list() });
     this.up = el('button', { type: 'button', class: 'quiet', onclick: () => this.goUp(), 'aria-label': 'Parent prefix' }, '↑');
     this.total = el('p', { class: 'muted total', role: 'status' });
     this.rows = el('ul', { class: 'keys', onkeydown: (e) => this.move(e) });
@@ -79,6 +101,7 @@ export class Keys {
     root.append(
       el('form', { class: 'row search', onsubmit: (e) => this.search(e) }, this.up, this.field,
         el('button', {}, 'Show'), el('label', { class: 'check' }, this.flat, 'Flat list'),
+        el('label', { class: 'check' }, this.inside, 'Anywhere in the name'),
         context.writes && el('button', { type: 'button', onclick: () => this.create() }, 'New key')),
       el('div', { class: 'split' }, el('div', { class: 'card list' }, this.total, this.rows, this.more), this.detail));
     this.detail.addEventListener('keydown', (e) => {
@@ -119,18 +142,40 @@ export class Keys {
 
   async list() {
     this.next = null;
+    this.searched = null;
     this.up.disabled = this.prefix.length === 0;
     this.rows.replaceChildren();
     await this.addPage();
+  }
+
+  // A text that begins no key is searched for inside the names.
+  async nextPage() {
+    const { prefix, next } = this;
+    if (prefix.length > 0 && (this.searched || this.inside.checked)) return matchesOf(keyText(prefix), next);
+    const page = await pageOf(prefix, next, this.flat.checked);
+    if (next || page.total > 0 || prefix.length === 0) return page;
+    return matchesOf(keyText(prefix)).catch((e) => (e.isDenied ? page : Promise.reject(e)));
+  }
+
+  describeSearch(page) {
+    const text = keyText(this.prefix);
+    const found = this.rows.children.length + page.rows.length;
+    this.searched ??= { read: 0, total: page.total };
+    this.searched.read += page.read;
+    this.searched.isNamespace ||= page.rows.some((r) => `${keyText(r.key)}/`.includes(`/${text}/`) && keyText(r.key).startsWith('/registry/'));
+    const scope = page.next ? `the first ${count(this.searched.read)} of ${count(this.searched.total)}` : count(this.searched.read);
+    this.total.replaceChildren(`${count(found)} of ${scope} keys contain "${text}". `,
+      this.searched.isNamespace ? el('a', { href: hashOf(keyOf(`/${text}/`)) }, `Only /${text}/`) : '');
   }
 
   async addPage() {
     const request = (this.latestRequest = {});
     this.more.disabled = true;
     try {
-      const page = await pageOf(this.prefix, this.next, this.flat.checked);
+      const page = await this.nextPage();
       if (request !== this.latestRequest) return; // superseded by a newer request
-      if (!this.next) this.total.textContent = page.total === 1 ? '1 key' : `${count(page.total)} keys`;
+      if (page.read !== undefined) this.describeSearch(page);
+      else if (!this.next) this.total.textContent = page.total === 1 ? '1 key' : `${count(page.total)} keys`;
       const first = this.rows.children.length;
       this.rows.append(...page.rows.map((r) => this.row(r)));
       if (first > 0) this.rows.children[first]?.firstChild.focus();
@@ -147,7 +192,7 @@ export class Keys {
 
   row(r) {
     const bytes = r.dir || r.key;
-    const name = keyText(bytes.slice(this.prefix.length)) || keyText(bytes);
+    const name = keyText(bytes.slice(r.isMatch ? 0 : this.prefix.length)) || keyText(bytes);
     r.note = el('span', { class: 'muted' }, r.kv ? `rev ${r.kv.mod_revision}` : '');
     return el('li', {}, el('a', {
       class: r.dir ? 'directory' : 'key', href: r.dir ? hashOf(r.dir) : hashOf(this.prefix, r.key),

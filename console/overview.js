@@ -10,6 +10,8 @@ import { max, meanOf, quantileOf, sum } from './metrics.js';
 const CHART_SPAN_MS = 3600000;
 const REPORT_INTERVAL_MS = 5000;
 const REPORT_DUE_MS = 3000;
+const LEADER_INTERVAL_MS = 1000;
+const NO_RESPONSE_CODES = [0, 4, 14];
 const FSYNC = 'etcd_disk_wal_fsync_duration_seconds';
 const STYLES = { critical: 'bad', warning: 'warn', note: 'note' };
 
@@ -69,7 +71,7 @@ function percent(share) {
 function roleOf(m, leader, status) {
   if (m.isLearner) return 'Learner';
   if (m.ID === leader) return 'Leader';
-  return status ? 'Follower' : '–';
+  return status && leader !== '0' ? 'Follower' : '–';
 }
 
 export class Overview {
@@ -81,12 +83,14 @@ export class Overview {
     this.shown = new Map();
     this.build();
     this.refresh();
+    this.checkLeader();
   }
 
   build() {
+    this.readsNote = el('span', {}, 'per second');
     this.charts = [
       [new Chart('Writes', 'per second, cluster', rate), (s) => s.writes],
-      [new Chart('Reads', 'per second, this member', rate), (s) => s.reads],
+      [new Chart('Reads', this.readsNote, rate), (s) => s.reads],
       [new Chart('WAL fsync', 'mean latency', span), (s) => s.sync],
     ];
     this.head = el('header', { class: 'state' });
@@ -135,6 +139,19 @@ export class Overview {
     setTimeout(() => this.refresh(), Math.max(200, REPORT_INTERVAL_MS - (Date.now() - start)));
   }
 
+  // A report can take several timeouts, and describes the time of its start. The leader is therefore also polled by itself.
+  async checkLeader() {
+    const shown = this.leader;
+    if (shown && !this.root.classList.contains('stale')) {
+      const leader = await call('maintenance/status').then((s) => s.leader || '0', (e) => (NO_RESPONSE_CODES.includes(e.code) ? null : shown));
+      if (leader !== shown && this.leader === shown && !this.root.classList.contains('stale')) {
+        this.drawMembers(this.rows.map((r) => ({ ...r, role: leader && r.id === idText(leader) ? 'Leader' : '–', state: 'checking' })));
+        this.drawHeadline('new', 'Checking', leader ? 'The leader has changed.' : `${this.ownName} does not respond.`);
+      }
+    }
+    setTimeout(() => this.checkLeader(), LEADER_INTERVAL_MS);
+  }
+
   drawCharts() {
     this.samples = this.samples.filter((s) => s.at >= Date.now() - CHART_SPAN_MS);
     for (const [chart, value] of this.charts) {
@@ -179,6 +196,9 @@ export class Overview {
     });
     rows.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
     this.names = new Map(members.map((member) => [member.ID, member.name || idText(member.ID)]));
+    Object.assign(this, { rows, leader, ownName: this.nameOf(own.header.member_id) });
+    this.readsNote.textContent = `per second, ${this.ownName}`;
+    this.costs.member = this.ownName;
     this.drawState(rows, leader, findings);
     this.drawMembers(rows);
     this.drawSpace(own, families);
@@ -221,13 +241,13 @@ export class Overview {
   }
 
   drawMembers(rows) {
-    const labels = { up: 'Up', seen: 'Connected', down: 'Unreachable', new: 'Not started' };
-    const tooltips = { seen: 'Connected to this member; its own status is unknown' };
+    const labels = { up: 'Up', seen: 'Connected', down: 'Unreachable', new: 'Not started', checking: 'Checking' };
+    const tooltips = { seen: `Connected to ${this.ownName}; its own status is unknown` };
     const cell = (title, ...content) => el('td', { 'data-title': title }, ...content);
     const row = (r) => {
       const s = r.status && r.status.header ? r.status : null;
       return el('tr', {},
-        el('th', { scope: 'row' }, r.name || '(no name)', r.isOwn && el('span', { class: 'tag' }, 'this member'),
+        el('th', { scope: 'row' }, r.name || '(no name)', r.isOwn && el('span', { class: 'tag' }, 'in the charts'),
           el('small', {}, r.id)),
         cell('Role', r.role === 'Leader' ? el('span', { class: 'leader' }, r.role) : r.role),
         cell('State', el('span', { class: `dot ${r.state}`, title: tooltips[r.state] }, labels[r.state])),
@@ -248,13 +268,13 @@ export class Overview {
     const used = Number(own.dbSizeInUse || 0);
     const quota = Number(own.dbSizeQuota || sum(families, 'etcd_server_quota_backend_bytes') || 0);
     const counted = families.has('cairn_loop_stalls_total') ? used : all; // only etcd counts unused space against the quota
-    this.render(this.space, [all, used, counted, quota], () => {
+    this.render(this.space, [all, used, counted, quota, this.ownName], () => {
       const part = (name, n) => {
         const node = el('span', { class: name });
         node.style.width = `${quota > 0 ? Math.min(100, (n / quota) * 100) : 0}%`;
         return node;
       };
-      return [el('h3', {}, 'Database size', el('span', { class: 'muted' }, 'this member')),
+      return [el('h3', {}, 'Database size', el('span', { class: 'muted' }, this.ownName)),
         el('p', { class: 'figure' }, el('strong', {}, size(all))),
         quota > 0 && el('div', { class: 'bar', role: 'img', 'aria-label': `${size(all)} of ${size(quota)}` },
           part('used', used), part('free', Math.max(0, all - used))),
@@ -265,13 +285,13 @@ export class Overview {
 
   drawHistory(families) {
     const changes = sum(families, 'etcd_server_leader_changes_seen_total');
-    this.render(this.history, [this.leaders, changes, [...this.names]], () => [
+    this.render(this.history, [this.leaders, changes, this.ownName, [...this.names]], () => [
       el('h2', {}, 'Leader changes'),
       el('ol', { class: 'events' }, this.leaders.map((l, i) => el('li', {},
         el('time', {}, clock(l.at)),
         el('span', {}, l.id === '0' ? 'no leader' : `${this.nameOf(l.id)} is the leader${
           i === this.leaders.length - 1 ? ' (page opened)' : ''}`)))),
-      el('p', { class: 'muted' }, `This member has seen ${changes} leader change${changes === 1 ? '' : 's'} since it started.`)]);
+      el('p', { class: 'muted' }, `${this.ownName} has seen ${changes} leader change${changes === 1 ? '' : 's'} since it started.`)]);
   }
 
   drawFacts(own, families) {
@@ -289,14 +309,14 @@ export class Overview {
       ['Memory', size(sum(families, 'process_resident_memory_bytes') || 0)],
       ['Uptime', started ? span(Date.now() / 1000 - started) : '–'],
     ];
-    this.render(this.facts, facts, () => [el('h2', {}, 'This member'),
+    this.render(this.facts, [facts, this.ownName], () => [el('h2', {}, `Member ${this.ownName}`),
       el('dl', {}, facts.map(([name, value]) => [el('dt', {}, name), el('dd', {}, value)]))]);
   }
 
   drawBackup(status, families) {
     if (!status) {
       const text = families.has('cairn_loop_stalls_total')
-        ? 'Not configured on this member. Set `--backup-to` for continuous backup to a directory or S3.'
+        ? `Not configured on ${this.ownName}. Set \`--backup-to\` for continuous backup to a directory or S3.`
         : 'etcd does not report backups. Run `cairnctl snapshot save FILE` regularly, and keep the files on another machine.';
       this.render(this.backup, text, () => [el('h2', {}, 'Backup'), el('p', { class: 'muted' }, withCode(text))]);
       return;
@@ -327,7 +347,7 @@ export class Overview {
   drawError(e) {
     const [title, text] = e.wantsLogin ? ['Login required', 'Authentication is enabled. Run cairnctl console with --user.']
       : e.code === 0 ? ['No response', 'The data below is out of date. The console keeps retrying.']
-        : ['This member rejected the request', e.message];
+        : ['The request was rejected', e.message];
     this.root.classList.add('stale');
     this.drawHeadline(e.wantsLogin ? 'new' : 'bad', title, text);
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: Apache-2.0
 //
-// The value viewer: shows a value as YAML, JSON, text or hex, always in a text node.
+// The value viewer: shows a value as YAML, JSON, text or hex, always in text nodes.
 import { decode, utf8 } from './api.js';
 import { count, el, size } from './dom.js';
 
@@ -62,6 +62,18 @@ function viewsOf(bytes) {
   return isJson(text) ? { JSON: () => indent(text), ...views } : views;
 }
 
+// Colors the keys and the numbers of YAML and JSON, or the lines of a difference. It changes no text.
+function colored(text, view) {
+  const part = (name, s) => el('span', { class: name }, s);
+  const lines = text.split(/^/m);
+  if (view === 'Changes') return lines.map((line) => (/^[+-]/.test(line) ? part(line[0] === '+' ? 'added' : 'removed', line) : line));
+  if (!['YAML', 'JSON', 'Reveal data'].includes(view)) return [text];
+  return lines.flatMap((line) => {
+    const [, start, key, rest] = /^( *(?:- )*)("[^"]*":|[^\s"]+:)(\s[^]*)$/.exec(line) || [];
+    return key ? [start, part('field', key), /^ (-?[\d.]+|true|false|null),?\s*$/.test(rest) ? part('literal', rest) : rest] : line;
+  });
+}
+
 const headOf = (bytes) => String.fromCharCode(...bytes.subarray(0, 40));
 export const isSecret = (bytes) => /^k8s\0.{4}v1..Secret|^{"kind":"Secret"/s.test(headOf(bytes));
 
@@ -81,7 +93,7 @@ export function valueBox(bytes, note, previous) {
     const more = text.length > SHOWN_MAX && el('button', {
       type: 'button', onclick: () => box.replaceChildren(text),
     }, `Show all ${count(text.length)} characters`);
-    box.replaceChildren(...[text.slice(0, SHOWN_MAX), more].filter(Boolean));
+    box.replaceChildren(...[...colored(text.slice(0, SHOWN_MAX), name), more].filter(Boolean));
     if (bytes.length === 0) box.replaceChildren(el('span', { class: 'muted' }, 'empty'));
     for (const b of tabs.children) b.setAttribute('aria-pressed', String(b.textContent === name));
   };

@@ -10,12 +10,13 @@
 enum { COMMANDS_MAX = 64 };
 
 const struct cli_group ctl_groups[] = {
-    {"kv", "Key-value commands"},
-    {"cluster", "Cluster maintenance commands"},
-    {"concurrency", "Concurrency commands"},
-    {"auth", "Authentication commands"},
-    {"utility", "Utility commands"},
-    {NULL, NULL},
+    {.id = "kv", .title = "Key-value commands"},
+    {.id = "recovery", .title = "Backup and recovery commands", .etcd_id = "cluster"},
+    {.id = "cluster", .title = "Cluster maintenance commands"},
+    {.id = "concurrency", .title = "Concurrency commands"},
+    {.id = "auth", .title = "Authentication commands"},
+    {.id = "utility", .title = "Utility commands"},
+    {.id = NULL},
 };
 
 static const struct cli_flag root_flags[] = {
@@ -57,6 +58,12 @@ static const struct cli_cmd root = {
     .brief = "A command line client for etcd and Cairn.",
     .example = "  @ put greeting hello\n"
                "  @ get greeting\n\n"
+               "  # Kubernetes: save a snapshot, and read an object from it\n"
+               "  @ snapshot save snapshot.db\n"
+               "  @ get --source snapshot.db /registry/deployments/prod/web --decode\n"
+               "  # Get a deleted namespace back, or restore the whole cluster\n"
+               "  @ undelete --source snapshot.db --namespace prod\n"
+               "  @ restore snapshot.db\n\n"
                "  # Diagnose a cluster that uses TLS\n"
                "  @ --endpoints=https://10.0.0.1:2379 --cacert=ca.crt --cert=client.crt "
                "--key=client.key doctor",

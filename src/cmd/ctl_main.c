@@ -134,6 +134,9 @@ static int run_cli(struct env *env, int argc, char **argv)
     for (size_t i = 0; i < count; i++) {
         args[i] = slice_cstr(argv[i + 1]);
     }
+    if (!is_etcd && count == 1 && slice_equal_cstr(args[0], "--version")) {
+        args[0] = SLICE_LIT("version");
+    }
     cli_init(&cli, &app);
     client_error_init(&c.error);
     cli_failure_init(&c.fail);

@@ -63,7 +63,7 @@ static int usage_error(struct buf *error, bool is_etcd)
         flags_usage(error, is_etcd, 0);
     } else {
         buf_printf(error, hint.len > 0 ? "  %s\n" : "%s", buf_cstr(&hint));
-        buf_append_cstr(error, "  For all flags, run `cairn --help`.\n");
+        buf_append_cstr(error, "  For all flags, run `cairn --help-all`.\n");
     }
     write_and_clear(OS_STDERR, error);
     buf_deinit(&hint);
@@ -72,7 +72,7 @@ static int usage_error(struct buf *error, bool is_etcd)
 
 /* etcd writes the synopsis to stderr and the flags to stdout. cairn writes both to stdout, so that
  * `cairn --help | less` shows everything. */
-static int show_help(bool is_etcd)
+static int show_help(bool is_etcd, bool shows_all)
 {
     struct buf out = BUF_INIT;
     unsigned columns = 0, lines = 0;
@@ -82,7 +82,11 @@ static int show_help(bool is_etcd)
     if (is_etcd) {
         write_and_clear(OS_STDERR, &out);
     }
-    flags_help(&out, width);
+    if (shows_all) {
+        flags_help(&out, width);
+    } else {
+        flags_help_usual(&out, width);
+    }
     write_and_clear(OS_STDOUT, &out);
     buf_deinit(&out);
     return 0;
@@ -129,7 +133,10 @@ static int show_version(struct program *p)
 static int parse_command(struct program *p, int argc, char **argv)
 {
     if (!p->is_etcd && argc == 2 && strcmp(argv[1], "help") == 0) {
-        return show_help(false);
+        return show_help(false, false);
+    }
+    if (!p->is_etcd && argc == 2 && strcmp(argv[1], "--help-all") == 0) {
+        return show_help(false, true);
     }
     if (!p->is_etcd && argc == 2 &&
         (strcmp(argv[1], "version") == 0 || strcmp(argv[1], "-v") == 0)) {
@@ -141,7 +148,7 @@ static int parse_command(struct program *p, int argc, char **argv)
     buf_clear(&p->error);
     int err = flags_parse(&p->flags, argv + 1, argc > 0 ? (size_t)argc - 1 : 0, &p->error);
     if (err == ERR_END) {
-        return show_help(p->is_etcd);
+        return show_help(p->is_etcd, p->is_etcd);
     }
     if (err == ERR_UNSUPPORTED) {
         return RC_CONTINUE; /* p->error is logged later */

@@ -10,7 +10,7 @@ import yaml
 
 import conda
 from backups import start_with_backup
-from cairn_test import until
+from cairn_test import ROOT, until
 from control_plane import ApiServer, ControllerManager, Kubelets
 from operations import titled
 
@@ -205,3 +205,16 @@ def test_snapshots_of_plain_etcd(t):
         assert text in k.undelete(f'--source={source}', '--apply')[0]
         k.assert_stays(before)
         print(f'{source}: {len(before)} objects with their UIDs')
+
+
+def demo_objects(t):
+    """Writes the objects of `make demo`; see test/data/README.md."""
+    k = Kubernetes(t, 1)
+    k.kubectl('create', 'deployment', 'web', '--image=nginx:1.29', '--port=80', '--replicas=3')
+    k.kubectl('expose', 'deployment', 'web')
+    k.kubectl('create', 'configmap', 'settings', '--from-literal=database=postgres://db.prod:5432', '--from-literal=log-level=info')
+    k.kubectl('-n', 'default', 'create', 'deployment', 'web', '--image=nginx:1.29')
+    k.kubectl('rollout', 'status', 'deployment/web')
+    wanted = r'/registry/(namespaces/.*|(deployments|replicasets|pods|services/specs|configmaps|serviceaccounts)/(prod|default)/(web(-.*)?|settings|default))'
+    objects = {base64.b64decode(kv['key']).decode(): kv['value'] for kv in k.store.json('get', '/registry/', '--prefix')['kvs']}
+    (ROOT / 'test/data/kube/objects.json').write_text(json.dumps({key: v for key, v in objects.items() if re.fullmatch(wanted, key)}, indent=0) + '\n')

@@ -39,37 +39,45 @@ def port_in_use():
     return None
 
 
-def command(binary, base, name, client, peer):
+def initial_cluster(members):
+    return ','.join(f'{name}=https://127.0.0.1:{peer}' for name, _, peer in members)
+
+
+def command(binary, base, members, name, client, peer):
     certs = base / 'certs'
-    members = ','.join(f'{n}=https://127.0.0.1:{p}' for n, _, p in MEMBERS)
     return [str(binary), '--name', name, '--data-dir', str(base / f'{name}.etcd'),
             '--listen-client-urls', f'https://127.0.0.1:{client}',
             '--advertise-client-urls', f'https://127.0.0.1:{client}',
             '--listen-peer-urls', f'https://127.0.0.1:{peer}',
             '--initial-advertise-peer-urls', f'https://127.0.0.1:{peer}',
-            '--initial-cluster', members, '--initial-cluster-token', 'cairn-local',
+            '--initial-cluster', initial_cluster(members), '--initial-cluster-token', 'cairn-local',
             '--cert-file', str(certs / 'server.crt'), '--key-file', str(certs / 'server.key'),
             '--client-cert-auth', '--trusted-ca-file', str(certs / 'ca.crt'),
             '--peer-cert-file', str(certs / 'peer.crt'), '--peer-key-file', str(certs / 'peer.key'),
             '--peer-client-cert-auth', '--peer-trusted-ca-file', str(certs / 'peer-ca.crt')]
 
 
-def flags(base):
+def start(bins, base, members, member, env):
+    with open(base / f'{member[0]}.log', 'ab') as log:
+        return subprocess.Popen(command(bins / 'cairn', base, members, *member), env=env, stdout=log, stderr=log, start_new_session=True)
+
+
+def flags(base, members):
     c = base / 'certs'
     return ['--cacert', str(c / 'ca.crt'), '--cert', str(c / 'client.crt'), '--key', str(c / 'client.key'),
-            '--endpoints', ','.join(f'https://127.0.0.1:{client}' for _, client, _ in MEMBERS)]
+            '--endpoints', ','.join(f'https://127.0.0.1:{client}' for _, client, _ in members)]
 
 
-def wait_healthy(ctl, base, processes, ended):
+def wait_healthy(ctl, base, members, processes, ended):
     """Waits until all members are healthy. Returns None on success, or an error message."""
     end = time.monotonic() + WAIT_S
     while time.monotonic() < end:
         if ended:
             return 'stopped before the members were up'
-        for (name, _, _), p in zip(MEMBERS, processes):
+        for (name, _, _), p in zip(members, processes):
             if p.poll() is not None:
                 return f'{name} exited with status {p.returncode}: see {base / (name + ".log")}'
-        r = subprocess.run([str(ctl), *flags(base), 'endpoint', 'health'], env=ENV, capture_output=True,
+        r = subprocess.run([str(ctl), *flags(base, members), 'endpoint', 'health'], env=ENV, capture_output=True,
                            text=True)
         if r.returncode == 0:
             return None
@@ -82,7 +90,7 @@ def print_instructions(bins, base):
     print('three members are up; in another shell:\n')
     print(f'  export PATH={bins}:$PATH ETCDCTL_API=3')
     print(f'  export ETCDCTL_CACERT={c}/ca.crt ETCDCTL_CERT={c}/client.crt ETCDCTL_KEY={c}/client.key')
-    print('  export ETCDCTL_ENDPOINTS=' + flags(base)[-1])
+    print('  export ETCDCTL_ENDPOINTS=' + flags(base, MEMBERS)[-1])
     print('  cairnctl endpoint status -w table\n')
     print(f'logs: {base}/m1.log m2.log m3.log; Ctrl-C stops them', flush=True)
 
@@ -130,12 +138,9 @@ def main():
     for s in (signal.SIGINT, signal.SIGTERM):
         signal.signal(s, lambda *_: ended.append(1))
     try:
-        for name, client, peer in MEMBERS:
-            with open(base / f'{name}.log', 'ab') as log:
-                processes.append(subprocess.Popen(command(bins / 'cairn', base, name, client, peer),
-                                                  env=ENV, stdout=log, stderr=log,
-                                                  start_new_session=True))
-        error = wait_healthy(bins / 'cairnctl', base, processes, ended)
+        for member in MEMBERS:
+            processes.append(start(bins, base, MEMBERS, member, ENV))
+        error = wait_healthy(bins / 'cairnctl', base, MEMBERS, processes, ended)
         if error is not None:
             sys.exit(error)
         print_instructions(bins, base)

@@ -44,7 +44,7 @@ SETS = {
 TIERS = ['nightly', 'release-check']  # the sets whose results are recorded
 # The end-to-end tests most likely to catch a regression that clients would see. They need neither Go nor a browser.
 BASIC = [f'test/e2e/{name}_test.py' for name in (
-    'restore/kubernetes_runbook', 'protocol/single_member', 'protocol/watch', 'protocol/lease', 'server/flags')]
+    'restore/kubernetes_runbook', 'protocol/single_member', 'protocol/watch', 'protocol/lease', 'server/flags', 'project/demo')]
 DEBIAN_TESTING = 'test/package/debian_testing_test.py'
 # These files take longest, mostly waiting. They start first, so that the others run in the meantime.
 SLOWEST = [*(f'test/interop/{name}_test.py' for name in ('side_by_side', 'cluster_side_by_side', 'mixed', 'diff_fuzz', 'diff_watch',

@@ -212,6 +212,8 @@ MUST_USE int flags_removed_check(const struct flags *f, bool is_initialized, str
 void flags_usage(struct buf *out, bool is_etcd, size_t width);
 /* Appends the list of all flags, by group, wrapped like flags_usage. */
 void flags_help(struct buf *out, size_t width);
+/* Like flags_help, for the twenty flags that most clusters need. */
+void flags_help_usual(struct buf *out, size_t width);
 /* Appends the man page cairn(1). `commands` is the section about subcommands, in man format. */
 void flags_man(struct slice commands, struct buf *out);
 

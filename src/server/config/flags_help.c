@@ -31,16 +31,20 @@ static const char *const group_titles[FLAG_GROUP_COUNT] = {
 static const struct {
     const char *arguments;
     const char *text;
+    const char *cairn_text; /* NULL: the same */
 } usages[] = {
-    {"[flags]", "Start a member."},
-    {"--version", "Print the version."},
-    {"-h | --help", "Print all flags with their defaults."},
-    {"gateway start [flags]", "Forward TCP connections to the members of a cluster."},
-    {"grpc-proxy start [flags]",
-     "Start a gRPC proxy that forwards requests and coalesces watches."},
-    {"--config-file FILE", "Read the settings from a YAML or JSON file. Other flags "
-                           "and environment variables are ignored, except the variables of Cairn's "
-                           "own settings (CAIRN_*)."},
+    {"[flags]", "Start a member.", NULL},
+    {"--version", "Print the version.", NULL},
+    {"-h | --help", "Print all flags with their defaults.",
+     "Print the usual flags. --help-all prints all of them."},
+    {"gateway start [flags]", "Forward TCP connections to the members of a cluster.", NULL},
+    {"grpc-proxy start [flags]", "Start a gRPC proxy that forwards requests and coalesces watches.",
+     NULL},
+    {"--config-file FILE",
+     "Read the settings from a YAML or JSON file. Other flags "
+     "and environment variables are ignored, except the variables of Cairn's "
+     "own settings (CAIRN_*).",
+     NULL},
 };
 
 static const char examples[] =
@@ -72,7 +76,8 @@ void flags_usage(struct buf *out, bool is_etcd, size_t width)
     buf_append_cstr(out, "Usage:\n");
     for (size_t i = 0; i < ARRAY_LEN(usages); i++) {
         buf_printf(out, "\n  %s %s\n", is_etcd ? "etcd" : "cairn", usages[i].arguments);
-        append_paragraph(out, usages[i].text, 4, width);
+        const char *own = is_etcd ? NULL : usages[i].cairn_text;
+        append_paragraph(out, own != NULL ? own : usages[i].text, 4, width);
     }
     if (!is_etcd) {
         buf_append_cstr(out, "\nExamples:\n");
@@ -116,6 +121,36 @@ void flags_help(struct buf *out, size_t width)
             }
         }
     }
+}
+
+void flags_help_usual(struct buf *out, size_t width)
+{
+    static const enum flag_id usual[] = {FLAG_ID_NAME,
+                                         FLAG_ID_DATA_DIR,
+                                         FLAG_ID_LISTEN_CLIENT_URLS,
+                                         FLAG_ID_ADVERTISE_CLIENT_URLS,
+                                         FLAG_ID_LISTEN_PEER_URLS,
+                                         FLAG_ID_INITIAL_ADVERTISE_PEER_URLS,
+                                         FLAG_ID_INITIAL_CLUSTER,
+                                         FLAG_ID_INITIAL_CLUSTER_STATE,
+                                         FLAG_ID_CERT_FILE,
+                                         FLAG_ID_KEY_FILE,
+                                         FLAG_ID_TRUSTED_CA_FILE,
+                                         FLAG_ID_CLIENT_CERT_AUTH,
+                                         FLAG_ID_PEER_CERT_FILE,
+                                         FLAG_ID_PEER_KEY_FILE,
+                                         FLAG_ID_PEER_TRUSTED_CA_FILE,
+                                         FLAG_ID_QUOTA_BACKEND_BYTES,
+                                         FLAG_ID_JOIN,
+                                         FLAG_ID_PKI_DIR,
+                                         FLAG_ID_BACKUP_TO,
+                                         FLAG_ID_MEMORY_LIMIT};
+    buf_append_cstr(out, "\nUsual flags:\n");
+    for (size_t i = 0; i < ARRAY_LEN(usual); i++) {
+        buf_append_cstr(out, usual[i] == FLAG_ID_JOIN ? "\nUsual flags (Cairn only):\n" : "");
+        help_flag(out, flag_spec(usual[i]), width);
+    }
+    buf_append_cstr(out, "\nFor all flags, run `cairn --help-all`.\n");
 }
 
 /* ---- man page ---- */

@@ -95,6 +95,7 @@ struct cli_suggestion {
 struct cli_group {
     const char *id;
     const char *title;
+    const char *etcd_id; /* the group that has its commands under etcd's name; NULL: this one */
 };
 
 /* Description of one program. */

@@ -172,6 +172,16 @@ static size_t subs_of(const struct cli_app *app, const struct cli_cmd *cmd,
     return count;
 }
 
+static const char *shown_group(const struct cli_app *app, const char *id)
+{
+    for (const struct cli_group *g = app->groups; app->is_etcd && g->id != NULL; g++) {
+        if (g->etcd_id != NULL && strcmp(g->id, id) == 0) {
+            return g->etcd_id;
+        }
+    }
+    return id;
+}
+
 /* Lists the subcommands of `group`, or all if it is NULL, one per line. */
 static void usage_commands(const struct cli_app *app, const struct cli_cmd *cmd, const char *group,
                            struct buf *out)
@@ -185,7 +195,7 @@ static void usage_commands(const struct cli_app *app, const struct cli_cmd *cmd,
     }
     for (size_t i = 0; i < count; i++) {
         const struct cli_cmd *c = list[i];
-        if (group != NULL && (c->group == NULL || strcmp(c->group, group) != 0)) {
+        if (group != NULL && (c->group == NULL || strcmp(shown_group(app, c->group), group) != 0)) {
             continue;
         }
         size_t n = cli_name_len(c);
@@ -238,6 +248,9 @@ void cli_usage(const struct cli_ctx *ctx, struct buf *out)
     }
     if (cmd->subs != NULL && ctx->depth == 1 && app->groups != NULL) {
         for (const struct cli_group *g = app->groups; g->id != NULL; g++) {
+            if (app->is_etcd && g->etcd_id != NULL) {
+                continue;
+            }
             buf_printf(out, "\n\n%s", g->title);
             usage_commands(app, cmd, g->id, out);
         }

@@ -4,8 +4,10 @@
 To regenerate docs/console*.png: pytest test/e2e/commands/console_test.py -o python_functions=screenshots
 """
 import base64
+import base64
 import json
 import re
+import signal
 import subprocess
 import time
 import urllib.parse
@@ -16,6 +18,7 @@ import pytest
 from browser import Browser
 from cairn_test import ROOT, until
 from cluster import Cluster
+from grpc_client import Client
 from http_raw import request
 
 MARKUP = '<script>window.hacked = 1</script><img src=x onerror="window.hacked = 2">'
@@ -50,7 +53,7 @@ class LocalConsole:
     """Runs `cairnctl console`. `url` ends with the token."""
 
     def __init__(self, t, flags):
-        t.processes.append(p := subprocess.Popen([t.bin('cairnctl'), 'console', *flags], stdout=subprocess.PIPE, text=True))
+        t.processes.append(p := subprocess.Popen([t.bin('cairnctl'), 'console', *flags], cwd=t.dir, stdout=subprocess.PIPE, text=True))
         self.url = p.stdout.readline().removesuffix('/console\n')
         self.client_port, self.path = urllib.parse.urlsplit(self.url).port, urllib.parse.urlsplit(self.url).path
 
@@ -379,10 +382,8 @@ def screenshots(t):
     (t.dir / 'prod').mkdir()
     c = Cluster(t, args=[f'--backup-to=file://{t.dir}/prod']).start()
     s = c.members[0]
-    for i in range(12):
-        put(s, f'config/service-{i:02}', json.dumps({'name': f'service-{i}', 'replicas': i, 'hosts': ['a.example', 'b.example']}))
-    for i in range(7):
-        put(s, 'config/service-03', json.dumps({'name': 'service-3', 'replicas': i, 'hosts': ['a.example', 'b.example']}))
+    put_demo_objects(s)
+    s.ctl('snapshot', 'save', 'snapshot.db')
     b = open_console(t, s)
     for op, rate in (('put', 2000), ('get', 5000)):
         t.processes.append(subprocess.Popen(
@@ -392,10 +393,9 @@ def screenshots(t):
     b.wait("document.querySelectorAll('.dot.up').length === 3")
     b.size(1200, 1032)
     b.screenshot(ROOT / 'docs' / 'console.png')
-    b.size(1200, 850)
-    b.run("location.hash = '#keys/config%2F/config%2Fservice-03'")
-    b.click_text('Older versions')
-    b.wait_text('This is the first version.')
+    b.size(1200, 720)
+    b.open(LocalConsole(t, ['--source', 'snapshot.db']).url + '/console#keys/prod/%2Fregistry%2Fdeployments%2Fprod%2Fweb')
+    b.wait_text('nginx', '.value')
     b.screenshot(ROOT / 'docs' / 'console-keys.png')
 
 
@@ -413,3 +413,37 @@ def test_a_snapshot_file(t):
     b.click_text('Older versions')
     b.wait_text('This is the first version', '.detail')
     assert 'Watch' not in b.text()
+
+
+def put_demo_objects(s):
+    for key, value in json.loads((ROOT / 'test/data/kube/objects.json').read_text()).items():
+        put(s, key, base64.b64decode(value))
+
+
+def test_search_inside_names(t):
+    s = t.server().start()
+    put_demo_objects(s)
+    put(s, '/registry/pods/default/product', 'x')
+    b = open_console(t, s, '#keys/prod')
+    b.wait_text('product', '.keys')
+    b.click_text('Only /prod/', '.total a')
+    b.wait_text('contain "/prod/"', '.total')
+    assert 'product' not in b.text('.keys') and all(kind in b.text('.keys') for kind in ('namespaces', 'deployments', 'pods'))
+    b.click('.keys a')
+    b.wait_text('apiVersion:', '.value .field')
+    Client(s.client_port).fill(b'/a/', 50_000)
+    b.run("location.hash = '#keys/settings'")
+    b.wait_text('0 of the first 50,000 of', '.total')
+    b.click_text('Show more')
+    b.wait_text('settings', '.keys')
+
+
+def test_a_hung_leader_is_withdrawn_before_the_next_report(t):
+    c = Cluster(t).start()
+    leader = c.leader()
+    b = open_console(t, next(m for m in c.members if m is not leader))
+    b.wait_text(f'{leader.name} is the leader', '.state')
+    assert 'this member' not in b.text().lower()
+    b.run("{ const real = fetch; window.fetch = (url, o) => (url === 'console/report' ? new Promise(() => {}) : real(url, o)); } 0")
+    leader.process.send_signal(signal.SIGSTOP)
+    b.wait(f"!document.querySelector('.leader')?.closest('tr').innerText.startsWith('{leader.name}')")

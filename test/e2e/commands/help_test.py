@@ -95,3 +95,11 @@ def test_man_pages_have_the_examples(t):
         sections = page.split('\n.SS ')[1:]
         assert len(sections) == sum(not subcommands(t, c) for c in commands(t, (tool,)))
         assert [s.split('\n')[0] for s in sections if '\nExamples:\n' not in s] == []
+
+
+def test_the_recovery_group_and_the_version_flag(t):
+    assert re.search(r'Backup and recovery commands\n(  .*\n)*  snapshot', help_of(t, ('cairnctl',)))
+    assert re.search(r'Cluster maintenance commands\n(  .*\n)*  snapshot', help_of(t, ('etcdctl',)))
+    assert 'recovery' not in help_of(t, ('etcdctl',)) and t.run([t.bin('etcdctl'), '--version'], ok=False)[2] != 0
+    for tool in TOOLS:
+        assert output_of(t.build, (tool, '--version')) == output_of(t.build, (tool, 'version'))

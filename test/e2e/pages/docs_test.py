@@ -124,7 +124,7 @@ def test_generator_misses_nothing(t):
     def headings(page):
         return set(re.findall(r'^#+ `(.*)`$', (docs_reference.PAGES / page).read_text(), re.M))
 
-    flags = set(re.findall(r'^  (--[\w-]+)', t.run([str(t.bin('cairn')), '--help'])[0], re.M))
+    flags = set(re.findall(r'^  (--[\w-]+)', t.run([str(t.bin('cairn')), '--help-all'])[0], re.M))
     assert flags == {h for h in headings('flags.md') if h.startswith('--')}, flags ^ headings('flags.md')
     served = set(re.findall(r'^# TYPE (\w+)', t.server().start().get('/metrics')[1], re.M))
     assert served and served <= headings('metrics.md'), served - headings('metrics.md')

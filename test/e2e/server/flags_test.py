@@ -84,16 +84,17 @@ def test_version(t):
 
 
 def test_help(t):
-    for flag, name in (('-h', 'etcd'), ('--help', 'cairn'), ('help', 'cairn')):
+    for flag, name in (('-h', 'etcd'), ('--help', 'cairn'), ('help', 'cairn'), ('--help-all', 'cairn')):
         out, err, rc = cairn(t, flag, name=name)
         usage = err if name == 'etcd' else out  # all on stdout, for `cairn --help | less`
         assert rc == 0 and usage.startswith(f'Usage:\n\n  {name} [flags]\n'), (rc, err)
-        assert '  --snapshot-catchup-entries ' in out and '\nClustering:\n' in out, out
+        shows_all = name == 'etcd' or flag == '--help-all'
+        assert ('  --snapshot-catchup-entries ' in out and '\nClustering:\n' in out) if shows_all else out.count('\n  --') <= 22, out
 
 
 def test_help_wraps_and_groups(t):
     def help_text(name, columns):
-        return t.run([str(t.bin(name)), '--help'], env={'COLUMNS': columns})[0]
+        return t.run([str(t.bin(name)), '--help' if name == 'etcd' else '--help-all'], env={'COLUMNS': columns})[0]
 
     out = help_text('cairn', '70')
     assert 60 < max(map(len, out.splitlines())) <= 72, max(out.splitlines(), key=len)  # one file key has 72 columns

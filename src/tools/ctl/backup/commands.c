@@ -107,7 +107,7 @@ const struct cli_cmd ctl_backup_commands[] = {
                "To restore the whole cluster, use `cairnctl restore`.",
      .example = "@ backup status",
      .persistent = backup_flags,
-     .group = "cluster",
+     .group = "recovery",
      .subs = backup_cmds,
      .is_cairn_only = true},
     {.use = "undelete [URL] {--namespace name | --before-delete key | --to target}",
@@ -129,7 +129,7 @@ const struct cli_cmd ctl_backup_commands[] = {
      .flags = ctl_undelete_flags,
      .run = ctl_run_undelete,
      .persistent = backup_flags,
-     .group = "cluster",
+     .group = "recovery",
      .is_cairn_only = true},
     {.use = NULL},
 };

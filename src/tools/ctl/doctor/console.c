@@ -132,8 +132,9 @@ static void on_done(void *arg, const struct client_status *status)
 
 static bool is_read(const struct json_route *route, struct slice message)
 {
-    static const char *const paths[] = {"/v3/kv/range", "/v3/watch", "/v3/lease/timetolive",
-                                        "/v3/cairn/top", "/v3/cairn/backup"};
+    static const char *const paths[] = {"/v3/kv/range",         "/v3/watch",
+                                        "/v3/lease/timetolive", "/v3/maintenance/status",
+                                        "/v3/cairn/top",        "/v3/cairn/backup"};
     struct wire_txn_req txn;
     struct arena arena;
     arena_init(&arena, 0);

@@ -216,7 +216,7 @@ const struct doctor_check doctor_migration_checks[] = {
      .measure_member = lacks_command_line,
      .message = "unverified: its command line is not readable at $E/debug/vars",
      .remedy =
-         "On its machine, compare the output of `ps -ww -o args -C etcd` with `cairn --help`."},
+         "On its machine, compare the output of `ps -ww -o args -C etcd` with `cairn --help-all`."},
     {"migration-quota", DOCTOR_WARNING, "migration_quota_unverified", UNVERIFIED,
      .measure_member = lacks_quota, .message = "unverified: it does not report its quota",
      .remedy = "Find quota-backend-bytes in its settings; the default is 2 GiB. All members need "

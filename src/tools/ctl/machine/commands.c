@@ -29,7 +29,7 @@ const struct cli_cmd ctl_machine_commands[] = {
      .example =
          "  @ restore snapshot.db\n  @ restore --to -10m\n  @ restore --from-disk --without=m2,m3\n"
          "  @ restore --yes - < snapshot.db\n  @ restore s3://bucket/other-cluster",
-     .group = "cluster",
+     .group = "recovery",
      .flags = ctl_restore_flags,
      .run = ctl_run_restore,
      .is_cairn_only = true},
@@ -39,7 +39,7 @@ const struct cli_cmd ctl_machine_commands[] = {
                "serving. "
                "It moves its data aside and joins when the restored cluster runs.",
      .example = "  @ rejoin 8e9e05c52164694d",
-     .group = "cluster",
+     .group = "recovery",
      .flags = ctl_rejoin_flags,
      .run = ctl_run_rejoin,
      .is_cairn_only = true},
