@@ -58,6 +58,8 @@ nav:
       - get-started/single-member.md
       - get-started/tls-cluster.md
       - get-started/coming-from-etcd.md
+      - get-started/recovery-examples.md
+      - get-started/comparison.md
   - Troubleshooting:
       - troubleshooting/index.md
       - troubleshooting/messages.md

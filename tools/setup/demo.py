@@ -138,6 +138,9 @@ class Demo:
         self.start()
         self.show('cairnctl get /registry/pods/ --prefix --keys-only | grep .')
         require(self.contents('/') == self.saved, f'all {len(self.saved)} keys and their values are those of the snapshot.')
+        self.show('cairnctl put /demo/restored yes')
+        for _, port, _ in self.members:
+            self.query(f'get /demo/restored --endpoints=https://127.0.0.1:{port}')
 
 
 def enter(directory):

@@ -4,7 +4,6 @@
 To regenerate docs/console*.png: pytest test/e2e/commands/console_test.py -o python_functions=screenshots
 """
 import base64
-import base64
 import json
 import re
 import signal

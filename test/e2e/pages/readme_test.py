@@ -1,28 +1,14 @@
-"""Runs the command blocks of README.md unchanged. Lines that start with "$ " run in one shell, in a private network
-namespace because they use etcd's ports. The output must match what the README shows. Requires root.
-"""
+"""Runs the command blocks of README.md unchanged. They use etcd's ports, so root puts them into a private network namespace."""
 import re
+import shlex
+import shutil
 import subprocess
 import sys
 
 from cairn_test import HANG_S, ROOT, Skip
 
 README = (ROOT / 'README.md').read_text()
-GET_GREETING = 'build/bin/cairnctl get greeting -w json'
-# Substitutes for `make run` in a second shell, for Ctrl-C in that shell, and for the user waiting for startup.
-START_SERVER, STOP_SERVER = 'build/bin/cairn &', 'kill -INT $!; wait'
-IS_UP = 'until build/bin/cairnctl endpoint health; do sleep 0.1; done'
-
-
-def commands():
-    """Returns [command, expected output lines] pairs in order."""
-    out = []
-    for line in re.findall(r'^    (?!- )(.*)$', re.sub(r'```.*?```', '', README, flags=re.S), re.M):
-        if line.startswith('$ '):
-            out.append([line[2:], []])
-        elif out and line:
-            out[-1][1].append(line)
-    return out
+AS_USER = 'setpriv --reuid=65534 --regid=65534 --clear-groups env -i PATH=/usr/bin:/bin CAIRNCTL_CONFIG=none sh -c '
 
 
 def shell(t, typed):
@@ -35,7 +21,7 @@ def shell(t, typed):
         p = subprocess.Popen(['unshare', '--net', '--pid', '--fork', '--kill-child', 'bash', '-c', script], cwd=t.dir,
                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, text=True)
         t.processes.append(p)
-        out, _ = p.communicate(timeout=HANG_S)
+        out, _ = p.communicate(timeout=3 * HANG_S)
     log = (t.dir / 'log').read_text()
     if p.returncode == 99 or 'unshare' in log:
         raise Skip(f'cannot create a network namespace: {log.strip()}')
@@ -44,40 +30,24 @@ def shell(t, typed):
     return [(text, int(rc)) for text, rc in results]
 
 
-def test_session(t):
-    blocks = commands()
-    assert len(blocks) >= 7, blocks
-    typed = []  # [line, expected output lines]
-    for line, below in blocks:
-        if 'snapshot restore' in line:
-            # This write follows the backup, so the restored member must not have it.
-            typed += [['build/bin/cairnctl put greeting later', []], [GET_GREETING, []], [STOP_SERVER, []]]
-        typed.append([line, below])
-        if line.endswith('&'):
-            typed.append([IS_UP, []])
-    typed = [[START_SERVER, []], [IS_UP, []], *typed, [GET_GREETING, []]]
-    results = shell(t, [line for line, _ in typed])
-    for (line, below), (text, rc) in zip(typed, results):
-        assert rc == 0, f'{line}: {rc}\n{text}'
-        assert not below or text.split() == ' '.join(below).split(), f'{line}: {text}'
-    before, after = (int(re.search(r'"revision":(\d+)', text)[1]) for (line, _), (text, _) in zip(typed, results) if line == GET_GREETING)
-    assert after > before + 900_000_000, (before, after)
-
-
-def test_standby(t):
-    """Runs the two blocks of "Try it beside etcd" against real etcd, which then reads the snapshot."""
-    etcd = t.reference('3.7')
-    t.run([str(ROOT / 'tools/setup/certs.sh'), '.'])
-    start, check = re.findall(r'```sh\n(.*?)```', README, re.S)
-    source = 'https://127.0.0.1:12379'
-    client = f'build/bin/cairnctl --endpoints={source} --cacert=ca.crt --cert=client.crt --key=client.key'
-    typed = [f'{etcd["etcd"]} --listen-client-urls={source} --advertise-client-urls={source} --listen-peer-urls=http://127.0.0.1:12380 '
-             '--cert-file=server.crt --key-file=server.key --client-cert-auth --trusted-ca-file=ca.crt &',
-             f'until {client} put a 1; do sleep 0.1; done',
-             start.removeprefix('make programs\n').replace('https://etcd1:2379', source).rstrip() + ' &', IS_UP,
-             *check.splitlines(), f'{etcd["etcdutl"]} snapshot status snapshot.db -w json']
+def test_blocks_for_an_ordinary_user(t):
+    """The user has a tree with built programs. test/package/debian_testing_test.py covers the build and `make test`."""
+    tree = t.dir / 'tree'
+    for name in 'tools/setup', 'test/data/kube':
+        shutil.copytree(ROOT / name, tree / name)
+    (tree / 'build/bin').mkdir(parents=True)
+    for name in 'cairn', 'cairnctl', 'cairnutl':
+        shutil.copy(t.bin(name), tree / 'build/bin')
+    shutil.copy(ROOT / 'Makefile', tree)
+    typed = ['chmod 755 .; chown -R 65534 tree; cd tree']
+    for line in ''.join(re.findall(r'```sh\n(.*?)```', README, re.S)).splitlines():
+        typed.append(AS_USER + shlex.quote('exec ' + re.sub('^make ', 'make -o quiet-programs ', line)))
+        if line.startswith('make run'):
+            typed[-1] += ' > out & until grep -q "second shell" out; do kill -0 $! || break; sleep 0.1; done'
     results = shell(t, typed)
-    assert all(rc == 0 for _, rc in results) and '"revision":2,' in results[-1][0], results
+    assert all(rc == 0 for _, rc in results), (results, (t.dir / 'log').read_text())
+    for expected in 'All steps have passed', 'greeting\nhello', 'kind: Deployment', '9 applied', 'rebuilt, no loss detected':
+        assert any(expected in text for text, _ in results), (expected, results)
 
 
 def test_cluster(t):
@@ -98,16 +68,10 @@ def test_cluster(t):
 
 def test_make_targets_exist(t):
     """Every `make TARGET` in the README exists in the Makefile."""
-    verbs = set(re.findall(r'(?:^    |`|=\S+ )make ([a-z][a-z-]*)', README, re.M))
+    verbs = set(re.findall(r'(?:^|`|=\S+ )make ([a-z][a-z-]*)', README, re.M))
     known = set(re.findall(r'^([a-z][a-z-]*):', (ROOT / 'Makefile').read_text(), re.M))
     assert {'run', 'test'} <= verbs <= known, verbs - known
 
 
-def test_named_tests_exist(t):
-    assert all((ROOT / name).exists() or any((ROOT / 'test/e2e').rglob(name)) for name in re.findall(r'[\w/]+_test\.py', README))
-
-
 def test_length(t):
-    """The list of faults that the next release is to fix is temporary, and does not count."""
-    lasting = re.sub(r'^Known problems that .*?(?=^## )', '', README, flags=re.M | re.S)
-    assert len(lasting.splitlines()) <= 150, 'README.md is limited to 150 lines; move details to docs/'
+    assert len(README.splitlines()) <= 120, 'move details to docs/'

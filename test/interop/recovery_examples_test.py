@@ -1,4 +1,4 @@
-"""Runs the transcripts of README.md on the cluster of `cairnctl install`, under kube-apiserver and its controllers.
+"""Runs the transcripts of docs/get-started/recovery-examples.md on the cluster of `cairnctl install`, under kube-apiserver and its controllers.
 
 `pytest -s` prints the complete output.
 """
@@ -13,8 +13,8 @@ NUMBER = r'\b[0-9a-f]{12,16}\b|\d+(?:\.\d+)?'
 
 
 def transcripts():
-    """Returns a list of (machine, command, output) for each `console` block."""
-    blocks = re.findall(r'```console\n(.*?)```', (ROOT / 'README.md').read_text(), re.S)
+    """Returns a list of (machine, command, output) for each `text` block."""
+    blocks = re.findall(r'```text\n(.*?)```', (ROOT / 'docs/get-started/recovery-examples.md').read_text(), re.S)
     return [re.findall(r'^(\w+)[#$] (.*)\n((?:(?!\w+[#$] ).*\n)*)', block, re.M) for block in blocks]
 
 
