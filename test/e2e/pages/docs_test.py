@@ -161,7 +161,7 @@ def test_exit_codes(t):
     cases = {0: ['get', 'absent'], 1: ['get', 'a', '--rev', '1000'], 2: ['lease', 'list', '--endpoints='], 3: ['txn'],
              4: ['get', 'a', '--order', 'sideways'], 5: ['snapshot', 'save', 'no/such/directory'], 128: ['put']}
     defined = {int(code) for code in in_source(r'CLI_RC_\w+ = (\d+)', 'tools/cli/failure.h')}
-    assert set(cases) == defined == documented('cairnctl and cairnutl')
+    assert {*cases, 10} == defined == documented('cairnctl and cairnutl')  # restore_plan_test.py has 10
     for code, args in cases.items():
         endpoints = [] if '--endpoints=' in args else ['--endpoints', s.endpoint]
         result = t.run([str(t.bin('cairnctl')), *endpoints, *args], ok=False, input='nonsense\n\n\n\n')
