@@ -36,11 +36,11 @@ struct child {
     const char *file;
 };
 
-static void on_progress(void *arg, size_t done, size_t count)
+static void on_progress(void *arg, uint64_t done_bytes, uint64_t total_bytes)
 {
     struct child *c = arg;
-    (void)done;
-    (void)count;
+    (void)done_bytes;
+    (void)total_bytes;
     if (c->fetch.call.bytes != NULL) {
         os_loop_run_for(c->env, c->fetch.call.bytes->len * 1000 / READ_BYTES_PER_S);
     }
@@ -151,6 +151,7 @@ static int run(struct child *c, struct buf *error)
     c->fetch.wait = os_wait(c->env);
     c->fetch.on_progress = on_progress;
     c->fetch.arg = c;
+    c->fetch.is_background = true;
     err = verify_and_report(c, error);
     backup_fetch_deinit(&c->fetch);
     objstore_close(c->fetch.store);

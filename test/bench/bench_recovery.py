@@ -11,6 +11,7 @@ import time
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path[:0] = [str(HERE.parent / 'lib'), str(HERE.parent / 'interop')]
+from bench_recovery_backup import restore_latest, segments_from_s3
 from bolt_file import db, wipe
 from cairn_test import Test
 from grpc_client import Client
@@ -77,7 +78,7 @@ def rescue(t, pods):
 
 
 def main():
-    parts = {'snapshot': snapshots, 'rescue': rescue}
+    parts = {'snapshot': snapshots, 'rescue': rescue, 'segments': segments_from_s3, 'latest': restore_latest}
     ap = argparse.ArgumentParser(description=__doc__)
     ap.add_argument('--build', default='build')
     ap.add_argument('--pods', type=int, default=150_000)

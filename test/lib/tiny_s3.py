@@ -13,6 +13,7 @@ KEYS = {'AWS_ACCESS_KEY_ID': 'key', 'AWS_SECRET_ACCESS_KEY': 'secret'}
 class Handler(http.server.BaseHTTPRequestHandler):
     """Implements GET, PUT, DELETE and object listing."""
     protocol_version = 'HTTP/1.1'
+    disable_nagle_algorithm = True
 
     def log_message(self, *args):
         pass
@@ -89,6 +90,7 @@ class TinyS3(http.server.ThreadingHTTPServer):
 
     `certs` is a directory from tools/setup/certs.sh and enables HTTPS.
     """
+    request_queue_size = 128
 
     def __init__(self, t, certs=None, host='127.0.0.1'):
         super().__init__((host, free_port()), Handler)

@@ -6,6 +6,7 @@
 #include <stdarg.h>
 
 #include "membership/initial_cluster.h"
+#include "base/progress.h"
 #include "restore/manual_restore_internal.h"
 
 enum {
@@ -114,15 +115,22 @@ static int lock_take(struct manual_restore *m)
     return err;
 }
 
-static void on_progress(void *startup, size_t done, size_t count)
+static void on_progress(void *restore, uint64_t done_bytes, uint64_t total_bytes)
 {
-    struct startup *st = startup;
+    struct manual_restore *m = restore;
+    struct startup *st = m->st;
+    uint64_t now_ms = env_mono_ms(st->env);
+    if (done_bytes == 0) {
+        m->step_start_ms = now_ms;
+        return;
+    }
     buf_clear(&st->status);
-    buf_printf(&st->status, "restoring from the backup, %zu of %zu objects", done, count);
+    buf_append_cstr(&st->status, "restoring from the backup, ");
+    progress_describe(&st->status, done_bytes, total_bytes, now_ms - m->step_start_ms);
     (void)startup_status_report(st, "");
 }
 
-static void fetch_configure(const struct manual_restore *m)
+static void fetch_configure(struct manual_restore *m)
 {
     const struct manual_restore_options *o = m->options;
     const char *encrypt_to = o->member.config->backup_encrypt_to;
@@ -135,7 +143,7 @@ static void fetch_configure(const struct manual_restore *m)
         encrypt_to != NULL && encrypt_to[0] != '\0' && !o->allows_plaintext;
     f->disk_free = o->disk_free;
     f->on_progress = on_progress;
-    f->arg = m->st;
+    f->arg = m;
 }
 
 int manual_open(struct manual_restore *m, const struct manual_restore_options *o, struct buf *error)

@@ -27,8 +27,9 @@ struct manual_restore {
     struct env_file *lock;
     struct restore_marker marker; /* as it must be on this machine */
     struct strv without;
-    struct buf printed;   /* the last reason for waiting */
-    uint64_t wait_end_ms; /* 0: it does not wait */
+    struct buf printed;     /* the last reason for waiting */
+    uint64_t wait_end_ms;   /* 0: it does not wait */
+    uint64_t step_start_ms; /* of the transfer whose progress is shown */
     bool has_started_server;
     uint64_t unlinked_revision;         /* the highest that any poll has seen; a restart loses it */
     uint64_t checked_unlinked_revision; /* up to this one, the loss needs no further question */

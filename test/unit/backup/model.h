@@ -110,7 +110,8 @@ struct model_copy {
     struct model_object *objects; /* sorted by name */
     size_t count;
     size_t cap;
-    struct objstore_call *completed;
+    struct objstore_call *calls[LIMIT_OBJECT_CALLS]; /* in flight */
+    size_t call_count;
 };
 
 /* Initializes `c` with a copy of every object in the world's bucket. */

@@ -49,6 +49,24 @@ static void object_set(struct model_copy *c, const char *name, struct rcbuf *byt
 
 /* ---- object store interface ---- */
 
+static void call_add(struct model_copy *c, struct objstore_call *call)
+{
+    ensure(c->call_count < LIMIT_OBJECT_CALLS);
+    c->calls[c->call_count++] = call;
+    call->pending = c;
+}
+
+static void copy_cancel(struct objstore *o, struct objstore_call *call)
+{
+    struct model_copy *c = copy_of(o);
+    for (size_t i = 0; i < c->call_count; i++) {
+        if (c->calls[i] == call) {
+            c->calls[i] = c->calls[--c->call_count];
+        }
+    }
+    call->pending = NULL;
+}
+
 static void copy_get(struct objstore *o, const char *name, struct objstore_call *call)
 {
     const struct model_object *found = object_find(copy_of(o), name);
@@ -57,7 +75,7 @@ static void copy_get(struct objstore *o, const char *name, struct objstore_call 
     } else {
         (void)objstore_result_fail(call, ERR_NOT_FOUND, "%s does not exist", name);
     }
-    copy_of(o)->completed = call;
+    call_add(copy_of(o), call);
 }
 
 static void copy_list(struct objstore *o, const char *prefix, const char *after,
@@ -88,16 +106,16 @@ static void copy_list(struct objstore *o, const char *prefix, const char *after,
             memcpy(last, name, sizeof(last));
         }
     }
-    c->completed = call;
+    call_add(c, call);
 }
 
-static const struct objstore_ops ops = {.get = copy_get, .list = copy_list};
+static const struct objstore_ops ops = {.get = copy_get, .list = copy_list, .cancel = copy_cancel};
 
 static void copy_run(void *arg)
 {
     struct model_copy *c = arg;
-    struct objstore_call *call = c->completed;
-    c->completed = NULL;
+    struct objstore_call *call = c->calls[c->call_count / 2]; /* out of order */
+    copy_cancel(&c->store, call);
     call->on_done(call);
 }
 

@@ -3,7 +3,8 @@
  * Blocking requests to the repository. Each starts an asynchronous one and runs the event loop
  * until it completes.
  *
- * Invariant: each request completes exactly once, before the next one starts.
+ * Invariant: each request completes exactly once, before the next one starts. Parallel requests
+ * are in read_ahead.c.
  */
 #include "backup/reader/fetch_internal.h"
 
@@ -60,8 +61,8 @@ static void call_begin(struct backup_fetch *f)
  * thousands of objects. */
 static bool should_retry(struct backup_fetch *f, unsigned tries)
 {
-    ensure(f->is_done && tries <= TRIES_MAX);
-    if ((f->call.err != ERR_NET && f->call.err != ERR_IO) || tries == TRIES_MAX) {
+    ensure(tries <= TRIES_MAX);
+    if (!backup_error_is_transient(f->call.err) || tries == TRIES_MAX) {
         return false;
     }
     log_warn("a request to the backup repository failed; retrying",
@@ -72,14 +73,23 @@ static bool should_retry(struct backup_fetch *f, unsigned tries)
     return true;
 }
 
-static int get(struct backup_fetch *f, const char *name)
+static void get_once(struct backup_fetch *f, const char *name)
 {
-    unsigned tries = 0;
-    do {
-        call_begin(f);
-        objstore_get(f->store, name, &f->call);
-        wait_for_call(f);
-    } while (should_retry(f, ++tries));
+    call_begin(f);
+    objstore_get(f->store, name, &f->call);
+    wait_for_call(f);
+}
+
+static int get(struct backup_fetch *f, struct backup_read_ahead *ahead, const char *name)
+{
+    if (ahead != NULL) {
+        backup_read_ahead_take(ahead, name);
+    } else {
+        get_once(f, name);
+    }
+    for (unsigned tries = 1; should_retry(f, tries); tries++) {
+        get_once(f, name);
+    }
     return f->call.err;
 }
 
@@ -107,12 +117,12 @@ static void hint_add(const struct backup_fetch *f, const struct backup_trust *tr
     }
 }
 
-int backup_fetch_object(struct backup_fetch *f, const char *name, uint64_t *timeline_id,
-                        struct backup_seal *out, struct buf *error)
+int backup_fetch_object(struct backup_fetch *f, struct backup_read_ahead *ahead, const char *name,
+                        uint64_t *timeline_id, struct backup_seal *out, struct buf *error)
 {
     struct backup_trust trust = f->trust;
     struct buf text = BUF_INIT;
-    if (get(f, name) != 0) {
+    if (get(f, ahead, name) != 0) {
         return call_result(f, error) == ERR_TOO_LARGE ? ERR_CORRUPT : f->call.err;
     }
     trust.requires_encryption |= f->key != NULL && !f->allows_plaintext;
@@ -261,7 +271,7 @@ int backup_fetch_timeline_id(struct backup_fetch *f, struct backup_timeline time
     char name[BACKUP_NAME_BYTES];
     struct backup_timeline_info info = {.timeline = timeline};
     backup_timeline_path(&timeline, BACKUP_ORIGIN_NAME, name);
-    int err = get(f, name);
+    int err = get(f, NULL, name);
     if (err == 0) {
         backup_timeline_set_origin(&info, &f->trust, rcbuf_slice(f->call.bytes));
     } else if (err != ERR_NOT_FOUND && err != ERR_TOO_LARGE) {

@@ -46,10 +46,12 @@ struct backup_fetch {
     struct backup_trust trust;
     const struct backup_setting_names *setting_names; /* may be NULL */
     struct env_wait wait; /* runs the loop while a request is in flight */
-    /* Called after each object: `done` of `count` are downloaded. May be NULL. */
-    void (*on_progress)(void *arg, size_t done, size_t count);
+    /* Called with done_bytes 0 when a step begins, and after each object. The sizes are stored
+     * bytes, estimated from the listing. May be NULL. */
+    void (*on_progress)(void *arg, uint64_t done_bytes, uint64_t total_bytes);
     void *arg;
-    bool is_verifying; /* a corrupt base backup is an error, with no fallback to an older one */
+    bool is_background; /* beside a serving member: read only a quarter as far ahead */
+    bool is_verifying;  /* a corrupt base backup is an error, with no fallback to an older one */
     /* If set, the file keeps all versions above history_from. */
     bool has_history;
     int64_t history_from;

@@ -7,12 +7,15 @@
 
 #include "backup/reader/db_builder.h"
 #include "backup/reader/fetch.h"
+#include "backup/reader/read_ahead.h"
 
 /* Downloads a piece or segment into call.bytes and verifies its seal. The object must belong
- * to *timeline_id; if that is 0, the object sets it.
+ * to *timeline_id; if that is 0, the object sets it. It is the next one of `ahead`, unless that is
+ * NULL.
  * Errors: ERR_NOT_FOUND, those of backup_seal_verify, or the repository's. */
-MUST_USE int backup_fetch_object(struct backup_fetch *f, const char *name, uint64_t *timeline_id,
-                                 struct backup_seal *out, struct buf *error);
+MUST_USE int backup_fetch_object(struct backup_fetch *f, struct backup_read_ahead *ahead,
+                                 const char *name, uint64_t *timeline_id, struct backup_seal *out,
+                                 struct buf *error);
 /* Decrypts call.bytes in place if it is encrypted.  Errors: those of cms_decrypt. */
 MUST_USE int backup_fetch_decrypt(struct backup_fetch *f, const char *name, struct buf *error);
 /* Explains that `d` covers the `what` revision `revision`, and returns ERR_NOT_FOUND. */

@@ -26,8 +26,9 @@ struct history_scan {
     int (*callback)(void *arg, const struct backup_key_version *v);
     void *arg;
     struct buf *error;
-    int64_t below; /* revisions from here on have been reported */
-    bool is_done;  /* the remaining segments are older than query->since_s, or there are none */
+    struct backup_read_ahead *ahead; /* of the current interval */
+    int64_t below;                   /* revisions from here on have been reported */
+    bool is_done; /* the remaining segments are older than query->since_s, or there are none */
     struct backup_log_start *start;
     /* Versions in the current segment. */
     struct arena arena;
@@ -74,7 +75,7 @@ static int segment_read(struct history_scan *l, const struct backup_segment *seg
     struct slice content;
     backup_segment_name(&l->timeline, segment, name);
     struct backup_seal seal;
-    int err = backup_fetch_object(l->f, name, &l->timeline_id, &seal, l->error);
+    int err = backup_fetch_object(l->f, l->ahead, name, &l->timeline_id, &seal, l->error);
     if (err != 0) {
         return err;
     }
@@ -128,6 +129,24 @@ static int gap_report(struct history_scan *l, const struct backup_segment *befor
     return ERR_NOT_FOUND;
 }
 
+static bool has_records_below(const struct backup_segment *segment, int64_t below)
+{
+    return segment->from != segment->to && segment->from + 1 < below;
+}
+
+/* Announces what segments_report reads unless it stops early. */
+static void segments_announce(struct history_scan *l, const struct backup_list *list)
+{
+    int64_t below = l->below;
+    for (size_t i = list->segment_count; i > 0; i--) {
+        const struct backup_segment *segment = &list->segments[i - 1];
+        if (has_records_below(segment, below)) {
+            backup_read_ahead_add_segment(l->ahead, segment);
+            below = segment->from + 1;
+        }
+    }
+}
+
 static int segments_report(struct history_scan *l, const struct backup_list *list)
 {
     for (size_t i = list->segment_count; i > 0; i--) {
@@ -136,7 +155,7 @@ static int segments_report(struct history_scan *l, const struct backup_list *lis
             l->is_done = true;
             return 0;
         }
-        if (segment->from == segment->to || segment->from + 1 >= l->below) {
+        if (!has_records_below(segment, l->below)) {
             continue;
         }
         if (segment->to + 1 < l->below && l->below != INT64_MAX) {
@@ -145,9 +164,6 @@ static int segments_report(struct history_scan *l, const struct backup_list *lis
         int err = segment_report(l, list, segment);
         if (err != 0) {
             return err;
-        }
-        if (l->f->on_progress != NULL) {
-            l->f->on_progress(l->f->arg, list->segment_count - i + 1, list->segment_count);
         }
     }
     return 0;
@@ -185,7 +201,10 @@ static int interval_report(struct history_scan *l, struct backup_target *t)
     if (t->kind == BACKUP_LATEST) {
         l->start->revision = revision;
     }
+    l->ahead = backup_read_ahead_create(l->f, l->timeline);
+    segments_announce(l, &list);
     err = segments_report(l, &list);
+    backup_read_ahead_destroy(l->ahead);
     older_bases_collect(l->start, &list);
     /* The change log does not reach this base backup, or there is no older one. */
     l->is_done |= l->start->revision > revision || list.bases[0].name.revision == revision;

@@ -27,11 +27,12 @@ struct replay {
     struct backup_target target;
     const char *path;
     struct buf *error;
-    struct backup_header *header; /* of the object in f->call.bytes */
-    uint64_t timeline_id;         /* 0: not known yet */
-    uint64_t auth_version;        /* at a time target; 0: not recorded */
-    struct buf rejected;          /* the reason for the first rejected object */
-    bool lacks_key;               /* a segment could not be decrypted or authenticated */
+    struct backup_read_ahead *ahead; /* of the current step */
+    struct backup_header *header;    /* of the object in f->call.bytes */
+    uint64_t timeline_id;            /* 0: not known yet */
+    uint64_t auth_version;           /* at a time target; 0: not recorded */
+    struct buf rejected;             /* the reason for the first rejected object */
+    bool lacks_key;                  /* a segment could not be decrypted or authenticated */
     /* One attempt. */
     struct backup_list list;
     struct backup_plan plan;
@@ -42,17 +43,7 @@ struct replay {
     struct backup_mark users_known; /* the last moment up to the target that had these users */
     struct backup_mark users_bound; /* the first moment from the target on; revision 0: none yet */
     uint64_t interval_s;
-    size_t done;
 };
-
-static void progress(struct replay *r)
-{
-    r->done++;
-    ensure(r->done <= r->plan.base.piece_count + r->plan.part_count);
-    if (r->f->on_progress != NULL) {
-        r->f->on_progress(r->f->arg, r->done, r->plan.base.piece_count + r->plan.part_count);
-    }
-}
 
 static int fail_object(struct replay *r, const char *name, const char *reason, struct buf *error)
 {
@@ -78,7 +69,7 @@ static int object_load(struct replay *r, const char *name, struct backup_seal *s
                        struct buf *error)
 {
     struct slice content;
-    int err = backup_fetch_object(r->f, name, &r->timeline_id, seal, error);
+    int err = backup_fetch_object(r->f, r->ahead, name, &r->timeline_id, seal, error);
     if (err != 0) {
         return err;
     }
@@ -131,24 +122,41 @@ static bool time_matches_base(struct replay *r, const struct backup_list *l)
     return found != NULL;
 }
 
+/* Adds the time marks of the segments near the target to `search`. */
+static int marks_read(struct replay *r, const struct backup_list *l,
+                      struct backup_time_search *search)
+{
+    int err = 0;
+    r->ahead = backup_read_ahead_create(r->f, r->timeline);
+    for (size_t i = 0; i < l->segment_count; i++) {
+        if (backup_time_is_near(l, i, r->target.at)) {
+            backup_read_ahead_add_segment(r->ahead, &l->segments[i]);
+        }
+    }
+    for (size_t i = 0; err == 0 && i < l->segment_count; i++) {
+        struct backup_seal seal;
+        bool is_valid = false;
+        if (backup_time_is_near(l, i, r->target.at)) {
+            err = segment_load(r, &l->segments[i], &seal, &is_valid);
+        }
+        if (is_valid) {
+            backup_time_search_add(search, &l->segments[i], r->header);
+        }
+    }
+    backup_read_ahead_destroy(r->ahead);
+    return err;
+}
+
 static int time_resolve(struct replay *r, const struct backup_list *l)
 {
     struct backup_time_search search = {.time_s = r->target.at,
                                         .has_other_timelines = r->target.has_other_timelines};
     struct backup_located_mark found = {0};
-    for (size_t i = 0; i < l->segment_count; i++) {
-        struct backup_seal seal;
-        bool is_valid = false;
-        bool is_near = backup_time_is_near(l, i, r->target.at);
-        int err = is_near ? segment_load(r, &l->segments[i], &seal, &is_valid) : 0;
-        if (err != 0) {
-            return err;
-        }
-        if (is_valid) {
-            backup_time_search_add(&search, &l->segments[i], r->header);
-        }
+    int err = marks_read(r, l, &search);
+    if (err != 0) {
+        return err;
     }
-    int err = backup_time_search_finish(&search, l, &found, r->error);
+    err = backup_time_search_finish(&search, l, &found, r->error);
     const struct backup_target marked = {BACKUP_TO_REVISION, found.mark.revision};
     /* The mark may be older than the first base backup, which has exactly this time. */
     if ((err != 0 || backup_list_base(l, marked) == NULL) && search.bracket.conflict == 0 &&
@@ -203,7 +211,6 @@ static int pieces_join(struct replay *r, struct backup_base_join *j)
         }
         previous_hash = seal.hash;
         r->base_index = r->header->index;
-        progress(r);
     }
     return 0;
 }
@@ -344,7 +351,6 @@ static int segment_apply(struct replay *r, struct backup_builder *b,
     struct backup_chain_entry entry = backup_chain_entry_of(&part.name, is_valid ? &seal : NULL);
     int64_t reached = r->chain.revision;
     backup_chain_add(&r->chain, &entry);
-    progress(r);
     if (!entry.is_valid) {
         return 0;
     }
@@ -486,7 +492,7 @@ static int nearest_point_confirm(struct replay *r, const struct backup_list *l)
     int err = ERR_NOT_FOUND;
     if (base != NULL && !r->f->is_verifying) {
         backup_base_name(&r->timeline, &base->name, name);
-        if (is_rejection(backup_fetch_object(r->f, name, &r->timeline_id, &seal, &text))) {
+        if (is_rejection(backup_fetch_object(r->f, NULL, name, &r->timeline_id, &seal, &text))) {
             err = base_exclude(r, &base->name, &text);
         }
     }
@@ -536,7 +542,9 @@ static int attempt(struct replay *r, struct backup_point *out)
         return err;
     }
     ensure(r->plan.base.piece_count > 0); /* the listing was for this target */
-    r->done = 0;
+    r->ahead = backup_read_ahead_create(r->f, r->timeline);
+    backup_read_ahead_add_pieces(r->ahead, &r->plan, 1, r->plan.base.piece_count);
+    backup_read_ahead_add_log(r->ahead, &r->plan, 0);
     err = free_space_check(r);
     if (err == 0) {
         err = base_download(r);
@@ -553,6 +561,7 @@ static int attempt(struct replay *r, struct backup_point *out)
     }
     err = file_sync(r);
 out:
+    backup_read_ahead_destroy(r->ahead);
     out->revision = r->plan.revision;
     out->time_s = r->plan.time_s;
     out->base = r->plan.base.revision;

@@ -33,6 +33,7 @@ struct verifier {
     const char *path;
     struct backup_verify_result *out;
     struct buf *error;
+    struct backup_read_ahead *ahead; /* of the current step */
     uint64_t timeline_id;
     uint64_t base_index;
     bool is_base_encrypted;
@@ -52,19 +53,12 @@ static bool is_corruption(int err)
 static int object_read(struct verifier *c, const char *name, struct backup_seal *seal,
                        bool *out_is_opaque)
 {
-    int err = backup_fetch_object(c->f, name, &c->timeline_id, seal, c->error);
+    int err = backup_fetch_object(c->f, c->ahead, name, &c->timeline_id, seal, c->error);
     *out_is_opaque = err == 0 && seal->is_encrypted && c->f->key == NULL;
     if (err != 0 || *out_is_opaque) {
         return err;
     }
     return backup_fetch_decrypt(c->f, name, c->error);
-}
-
-static void progress(struct verifier *c, size_t done, size_t count)
-{
-    if (c->f->on_progress != NULL) {
-        c->f->on_progress(c->f->arg, done, count);
-    }
 }
 
 /* ---- the change log ---- */
@@ -138,15 +132,15 @@ static int log_read(struct verifier *c, const struct backup_plan *p)
     struct backup_chain_point point;
     int err = 0;
     backup_chain_init(&chain, &p->base, c->base_index);
+    c->ahead = backup_read_ahead_create(c->f, c->timeline);
+    backup_read_ahead_add_log(c->ahead, p, 0);
     for (size_t i = 0; err == 0 && i < p->part_count; i++) {
         err = segment_read(c, p, &p->parts[i].name, &chain, header);
         if (err == 0 && header->mark_count > 0) {
             users_track(c, header, &chain.entries[i]);
         }
-        if (err == 0) {
-            progress(c, i + 1, p->part_count);
-        }
     }
+    backup_read_ahead_destroy(c->ahead);
     if (err == 0 && (err = backup_chain_verify(&chain, p, &point, c->error)) != 0) {
         buf_printf(c->error, "; the nearest recovery point is revision %" PRId64, point.revision);
     }
@@ -171,6 +165,8 @@ static int pieces_read(struct verifier *c, const struct backup_plan *p, uint32_t
 {
     struct backup_base base = p->base;
     int err = 0;
+    c->ahead = backup_read_ahead_create(c->f, c->timeline);
+    backup_read_ahead_add_pieces(c->ahead, p, first, last);
     for (base.piece = first; err == 0 && base.piece <= last; base.piece++) {
         char name[BACKUP_NAME_BYTES];
         struct backup_seal seal = {0};
@@ -183,8 +179,8 @@ static int pieces_read(struct verifier *c, const struct backup_plan *p, uint32_t
         }
         c->base_index = seal.raft_index;
         c->is_base_encrypted = seal.is_encrypted;
-        progress(c, base.piece, base.piece_count);
     }
+    backup_read_ahead_destroy(c->ahead);
     return err;
 }
 

@@ -465,6 +465,7 @@ int backup_plan_make(const struct backup_list *l, struct backup_target t, struct
     struct backup_plan p = {.kind = t.kind,
                             .timeline = l->timeline,
                             .base = base->name,
+                            .base_bytes = (uint64_t)base->bytes,
                             .revision = base->name.revision,
                             .time_s = base->name.time_s,
                             .has_mark_object = t.kind == BACKUP_TO_TIME && t.mark_object.to != 0,

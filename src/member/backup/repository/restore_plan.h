@@ -85,6 +85,7 @@ struct backup_plan {
     enum backup_target_kind kind;
     struct backup_timeline timeline;
     struct backup_base base;           /* base.piece is 0 */
+    uint64_t base_bytes;               /* its stored size */
     struct backup_plan_segment *parts; /* in name order */
     size_t part_count;
     int64_t revision; /* of the restored state */

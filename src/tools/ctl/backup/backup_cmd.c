@@ -6,6 +6,7 @@
 #include "base/err.h"
 #include "base/gocompat.h"
 #include "base/log.h"
+#include "base/progress.h"
 #include "cli/failure.h"
 #include "os/os.h"
 #include "tls/pki.h"
@@ -15,15 +16,23 @@
 enum { PROGRESS_MS = 2000, DAY_HOURS = 24, ROUNDING_S = 3 };
 
 /* Logs progress every PROGRESS_MS, so a fast download logs nothing. */
-static void on_progress(void *arg, size_t done, size_t count)
+static void on_progress(void *arg, uint64_t done_bytes, uint64_t total_bytes)
 {
     struct backup_cmd *c = arg;
     uint64_t now = env_mono_ms(c->env);
     c->progress_log_ms = c->progress_log_ms == 0 ? now : c->progress_log_ms;
-    if (now - c->progress_log_ms >= PROGRESS_MS) {
-        c->progress_log_ms = now;
-        log_info("reading the backup", LOG_U64("objects", done), LOG_U64("total-objects", count));
+    if (done_bytes == 0) {
+        c->step_start_ms = now;
+        return;
     }
+    if (now - c->progress_log_ms < PROGRESS_MS) {
+        return;
+    }
+    struct buf text = BUF_INIT;
+    c->progress_log_ms = now;
+    progress_describe(&text, done_bytes, total_bytes, now - c->step_start_ms);
+    log_info("reading the backup", LOG_STR("progress", buf_cstr(&text)));
+    buf_deinit(&text);
 }
 
 /* Returns a server setting of version 0.2.0: CAIRN_<name>, or else its alias ETCD_<name>. */

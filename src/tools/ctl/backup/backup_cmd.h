@@ -53,6 +53,7 @@ struct backup_cmd {
     /* Private. */
     struct cms_key *key;
     uint64_t progress_log_ms;
+    uint64_t step_start_ms;
 };
 
 /* Returns --source, or NULL if it was not given. A URL there replaces the argument. */
