@@ -43,7 +43,7 @@ struct manual_restore {
     char *file;                /* the database to restore, in the staging directory */
     struct backup_point point; /* of `file`; it has a timeline only if it is from the backup */
     struct backup_timeline_info backup_end; /* the newest timeline, when `file` was read */
-    struct restore_key_counts keys;         /* of `file`; before that, as far as they are known */
+    struct restore_key_counts keys;         /* of `file` when last counted, or as far as known */
     uint64_t disk_cluster_id;               /* with --from-disk */
     struct restore_point confirmed;         /* as it is on the disk */
     uint32_t answered_timeline;             /* 0: the administrator was not asked for one */

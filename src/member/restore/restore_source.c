@@ -3,7 +3,8 @@
  * Turns the source of `cairnctl restore` into a verified database file in the staging directory.
  *
  * `latest` and this machine's own disk keep changing while the old cluster runs. They are read
- * again, and compared with the other copies of the data, when all machines are marked.
+ * again, and compared with the other copies of the data, when all machines are marked. Of `latest`,
+ * only the new segments are read then, if that gives the same result.
  */
 #include <inttypes.h>
 
@@ -263,6 +264,7 @@ static int backup_read(struct manual_restore *m)
         return ERR_INVALID;
     }
     m->backup_end = manual_backup_end(m);
+    st->fetch.keeps_replay = is_latest(m->options);
     return fetch_result(&st->fetch, point_fetch(m, &st->fetch, st->timelines, st->timeline_count));
 }
 
@@ -366,7 +368,7 @@ out:
 
 /* ---- checking the file ---- */
 
-static int file_scan(struct manual_restore *m, struct bolt_tx *tx)
+static int file_scan(struct manual_restore *m, struct bolt_tx *tx, bool counts_keys)
 {
     struct schema_boot boot;
     int err = schema_boot_load(tx, &boot);
@@ -377,7 +379,7 @@ static int file_scan(struct manual_restore *m, struct bolt_tx *tx)
     if (err != 0) {
         goto out;
     }
-    err = manual_keys_count(tx, &m->keys);
+    err = counts_keys ? manual_keys_count(tx, &m->keys) : 0;
     if (err != 0) {
         goto out;
     }
@@ -394,20 +396,22 @@ out:
     return err;
 }
 
-static int file_check(struct manual_restore *m, const char *name)
+static int file_check(struct manual_restore *m, const char *name, bool counts_keys)
 {
     struct buf cause = BUF_INIT;
     struct bolt_tx *tx;
     char time[BACKUP_RFC3339_BYTES] = "";
     int err = bolt_open_readonly(m->st->staging.disk, m->file, &cause, &tx);
     if (err == 0) {
-        err = file_scan(m, tx);
+        err = file_scan(m, tx, counts_keys);
         bolt_close_readonly(tx);
     }
     if (m->point.time_s != 0) {
         backup_time_rfc3339(m->point.time_s, time);
     }
-    if (err == 0) {
+    if (err == 0 && !counts_keys) {
+        manual_print(m, "Verified %s: revision %" PRId64 " of %s.", name, m->point.revision, time);
+    } else if (err == 0) {
         manual_print(m, "Verified %s: revision %" PRId64 "%s%s, %" PRIu64 " keys.", name,
                      m->point.revision, time[0] != '\0' ? " of " : "", time, m->keys.all);
     } else {
@@ -416,6 +420,19 @@ static int file_check(struct manual_restore *m, const char *name)
     }
     buf_deinit(&cause);
     return err;
+}
+
+static int file_accept(struct manual_restore *m, const char *name, bool counts_keys)
+{
+    int err = manual_space_check(m, 0);
+    if (err != 0) {
+        return err;
+    }
+    err = file_check(m, name, counts_keys);
+    if (err != 0) {
+        return err;
+    }
+    return startup_pin_check(m->st, m->file);
 }
 
 static int source_copy(struct manual_restore *m)
@@ -454,15 +471,7 @@ static int source_read(struct manual_restore *m)
     if (err != 0) {
         return err;
     }
-    err = manual_space_check(m, 0);
-    if (err != 0) {
-        return err;
-    }
-    err = file_check(m, name);
-    if (err != 0) {
-        return err;
-    }
-    return startup_pin_check(m->st, m->file);
+    return file_accept(m, name, true);
 }
 
 /* ---- before the question ---- */
@@ -611,16 +620,34 @@ static void newer_data_report(struct manual_restore *m)
     }
 }
 
+/* Adds what the old cluster has uploaded since the first read. Only a full read may reject it. */
+static int latest_update(struct manual_restore *m)
+{
+    struct startup *st = m->st;
+    const struct backup_timeline_info end = manual_backup_end(m);
+    if (m->answered_timeline == 0 && backup_timeline_same_end(&end, &m->backup_end)) {
+        return 0;
+    }
+    manual_print(m, "Reading the newest changes in the backup.");
+    st->reported_ms = env_mono_ms(st->env);
+    int err = backup_fetch_continue(&st->fetch, st->timelines, st->timeline_count,
+                                    m->answered_timeline, m->file, &m->point, st->error);
+    if (err != 0) {
+        manual_print(m, "The whole backup must be read again: %s.", buf_cstr(st->error));
+        buf_clear(st->error);
+        return source_read(m);
+    }
+    m->backup_end = end;
+    /* Counting reads every record twice, and only --drop-leases still needs the result. */
+    return file_accept(m, "the backup", m->options->drops_leases);
+}
+
 int manual_source_resolve(struct manual_restore *m)
 {
-    const struct backup_timeline_info end = manual_backup_end(m);
     if (!is_own_disk(m->options) && !is_latest(m->options)) {
         return 0;
     }
-    int err = is_latest(m->options) && m->answered_timeline == 0 &&
-                      backup_timeline_same_end(&end, &m->backup_end)
-                  ? 0
-                  : source_read(m);
+    int err = is_latest(m->options) ? latest_update(m) : source_read(m);
     if (err == 0) {
         newer_data_report(m);
     }

@@ -145,7 +145,7 @@ def test_a_repeated_command_keeps_its_point(t):
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize('request_line', ['GET .*list-type', 'GET [^?]*/image/', 'PUT'], ids=['list', 'download', 'reserve'])
+@pytest.mark.parametrize('request_line', ['GET .*list-type', 'GET [^?]*/log/', 'PUT'], ids=['list', 'download', 'reserve'])
 def test_an_outage_after_the_fence_is_retried(t, request_line):
     s3 = TinyS3(t)
     c = bootstrapped(t, CAIRN_BACKUP_TO=s3.url, CAIRN_BACKUP_INTERVAL='1s', **KEYS)

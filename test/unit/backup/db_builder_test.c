@@ -469,6 +469,17 @@ static void check_built(struct world *w, struct env_disk *disk, int64_t rev, boo
     bolt_db_close(db);
 }
 
+/* Returns the index of a segment before which the build may be finished and resumed, or 0. */
+static size_t pause_choose(const struct backup_plan *p, const struct backup_builder_options *o)
+{
+    size_t i = p->part_count / 2;
+    if (i == 0 || o->history_from != o->revision || o->overrides.no_auth) {
+        return 0;
+    }
+    const struct backup_plan_segment *last = &p->parts[i - 1];
+    return last->name.to <= o->revision && last->overlap_after >= last->name.to ? i : 0;
+}
+
 /* `users` are the expected users. NULL means those of the plan's last segment. */
 static void build_plan(struct world *w, const struct backup_plan *p, const struct buf *users)
 {
@@ -482,6 +493,10 @@ static void build_plan(struct world *w, const struct backup_plan *p, const struc
     base_assemble(w, disk, p, &o.base_index);
     o.history_from = random_below(w, 2) == 0 ? rev : (int64_t)random_below(w, (uint64_t)rev + 1);
     o.overrides.no_leases = o.overrides.no_auth = users == NULL && random_below(w, 2) == 0;
+    const size_t pause = pause_choose(p, &o);
+    if (pause > 0) {
+        o.revision = o.history_from = p->parts[pause - 1].name.to;
+    }
     struct backup_builder *b;
     int64_t last;
     assert_int_equal(backup_builder_open(&o, &b, &error), 0);
@@ -491,11 +506,22 @@ static void build_plan(struct world *w, const struct backup_plan *p, const struc
         const struct object *part = object_find(w, name);
         assert_int_equal(backup_builder_add(b, &p->parts[i], rcbuf_slice(part->bytes), &error), 0);
         last_users = &part->users;
+        if (i + 1 != pause) {
+            continue;
+        }
+        assert_int_equal(backup_builder_finish(b, &last, &error), 0);
+        int err = backup_builder_resume(b, "out", rev, &error);
+        if (err != 0) {
+            assert_int_equal(err, ERR_MISMATCH);
+            goto out;
+        }
     }
     assert_int_equal(backup_builder_finish(b, &last, &error), 0);
     assert_true(last <= rev);
     check_built(w, disk, rev, o.overrides.no_leases, users != NULL ? users : last_users);
     w->points++;
+out:
+    backup_builder_close(b);
     sim_disk_destroy(build_disk);
     buf_deinit(&error);
 }

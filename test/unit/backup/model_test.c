@@ -11,10 +11,13 @@
 
 #include "base/err.h"
 #include "base/log.h"
+#include "bolt/whole_file.h"
 #include "model.h"
+#include "mvcc/hash.h"
 
 enum {
     RESTORES_PER_WORLD = 80,
+    CONTINUATIONS_PER_WORLD = 20,
     USERS_SLACK_MS = (MODEL_INTERVAL_S + 3) * 1000,
     TEN_MINUTES_MS = 600000,
 };
@@ -26,6 +29,8 @@ static struct {
     size_t exact[3]; /* by target kind */
     size_t rejected[3];
     size_t tampered;
+    size_t continued;
+    size_t not_continued;
     size_t green;
     size_t not_green;
 } totals;
@@ -345,6 +350,75 @@ static void trial_draw(struct model_world *w, const struct model_copy *original)
     model_copy_free(&copy);
 }
 
+/* ---- continuing `latest` ---- */
+
+static uint32_t file_hash(struct env_disk *disk, const char *path)
+{
+    struct bolt_tx *tx;
+    struct mvcc_file_status status;
+    assert_int_equal(bolt_open_readonly(disk, path, NULL, &tx), 0);
+    assert_int_equal(bolt_check(tx, NULL, NULL), 0);
+    assert_int_equal(mvcc_file_status(tx, &status), 0);
+    bolt_close_readonly(tx);
+    return status.hash;
+}
+
+static bool latest_read(struct backup_fetch *f, uint32_t number, bool continues, const char *path,
+                        struct backup_point *out)
+{
+    const struct backup_target latest = {.kind = BACKUP_LATEST};
+    struct backup_timeline_info *ends;
+    struct buf why = BUF_INIT;
+    size_t count, at;
+    assert_int_equal(backup_fetch_timelines(f, &ends, &count, &why), 0);
+    int err = continues ? backup_fetch_continue(f, ends, count, number, path, out, &why)
+                        : backup_fetch_target(f, ends, count, number, latest, path, &at, out, &why);
+    mem_free(ends);
+    buf_deinit(&why);
+    return err == 0;
+}
+
+/* Hides a run of objects during the first read. All buckets must then equal those of a full read. */
+static void continuation_check(struct model_world *w, const struct model_copy *original)
+{
+    struct model_copy copy;
+    struct backup_point continued, full;
+    struct sim_disk *disk = sim_disk_create();
+    model_copy_clone(&copy, original);
+    struct backup_fetch f = model_fetch(w, &copy.store);
+    f.wait = model_copy_wait(&copy);
+    f.disk = sim_disk_env(disk);
+    f.keeps_replay = true;
+    if (prng_below(&w->prng, 3) == 0) {
+        model_copy_tamper(&copy, w, false);
+    }
+    size_t first = prng_below(&w->prng, copy.count);
+    size_t end = prng_below(&w->prng, 4) == 0 ? first + 1 : copy.count;
+    uint32_t number = first % 4 == 0 ? 0 : (uint32_t)strtoul(copy.objects[first].name, NULL, 10);
+    for (size_t i = first; i < end; i++) {
+        copy.objects[i].is_hidden = true;
+    }
+    bool has_file = latest_read(&f, number, false, "continued", &continued);
+    for (size_t i = first; i < end; i++) {
+        copy.objects[i].is_hidden = false;
+    }
+    if (has_file && latest_read(&f, number, true, "continued", &continued)) {
+        assert_true(latest_read(&f, number, false, "full", &full));
+        assert_int_equal(continued.revision, full.revision);
+        assert_int_equal(continued.time_s, full.time_s);
+        assert_int_equal(continued.last_record, full.last_record);
+        assert_int_equal(file_hash(f.disk, "continued"), file_hash(f.disk, "full"));
+        totals.continued++;
+    } else if (has_file) {
+        totals.not_continued++;
+    }
+    backup_fetch_deinit(&f);
+    sim_disk_destroy(disk);
+    model_copy_free(&copy);
+}
+
+/* ---- the status ---- */
+
 /* Guarantee 6: ten minutes after any tampering, a green status means that `latest` is correct. */
 static void status_check(struct model_world *w)
 {
@@ -399,12 +473,15 @@ static void restores_are_exact_or_rejected(void **state)
         for (int i = 0; i < RESTORES_PER_WORLD; i++) {
             trial_draw(w, &original);
         }
-        model_copy_free(&original);
         if (seed % 3 == 0) {
             far_object_add(w);
         }
         status_check(w);
         status_check(w);
+        for (int i = 0; i < CONTINUATIONS_PER_WORLD; i++) {
+            continuation_check(w, &original);
+        }
+        model_copy_free(&original);
         model_world_free(w);
     }
     print_message("%" PRIu64 " restores, %zu from a tampered repository; none wrong\n"
@@ -413,6 +490,9 @@ static void restores_are_exact_or_rejected(void **state)
                   world_count * RESTORES_PER_WORLD, totals.tampered, totals.exact[0],
                   totals.rejected[0], totals.exact[1], totals.rejected[1], totals.exact[2],
                   totals.rejected[2], totals.green, totals.not_green);
+    print_message("`latest` continued exactly / needed a full read: %zu / %zu\n", totals.continued,
+                  totals.not_continued);
+    assert_true(world_count < 10 || (totals.continued > world_count && totals.not_continued > 0));
     for (size_t kind = 0; world_count >= 10 && kind < 3; kind++) {
         assert_true(totals.exact[kind] > 5 * world_count && totals.rejected[kind] > 0);
     }

@@ -2,8 +2,8 @@
  *
  * Applies segments to a base backup. The header describes the design.
  *
- * Invariants: one write transaction is open between calls, unless a call has failed. Nothing is
- * added or committed after two segments contradicted each other.
+ * Invariants: one write transaction is open between calls, unless a call has failed or the build is
+ * finished. Nothing is added or committed after two segments contradicted each other.
  */
 #include "backup/reader/db_builder.h"
 
@@ -46,7 +46,9 @@ struct backup_builder {
     uint64_t lease_index;  /* its Raft index, or that of the base backup */
     bool has_lease_list;
     struct map lease_ttls; /* ID -> TTL, of the leases that records use */
+    bool has_added_lease;
     bool has_replaced;
+    bool needs_cleanup; /* a replaced key may still have records in the base backup */
     struct map digests; /* revision -> hash of its records, where segments overlap */
     int64_t forked_at;  /* two segments differ at this revision; 0: none */
     /* The segment that is being read. */
@@ -113,17 +115,11 @@ static int fail(struct backup_builder *b, int err, const char *what, struct buf 
 
 /* ---- lifecycle ---- */
 
-int backup_builder_open(const struct backup_builder_options *o, struct backup_builder **out,
-                        struct buf *error)
+static int db_open(struct backup_builder *b, const char *path, struct buf *error)
 {
-    ensure(o->base_revision <= o->revision);
     struct buf cause = BUF_INIT;
-    struct backup_builder *b = mem_zalloc(sizeof(*b));
-    b->o = *o;
-    b->o.path = NULL;
-    b->state_index = b->lease_index = o->base_index;
-    struct bolt_options bo = {.disk = o->disk,
-                              .path = o->path,
+    struct bolt_options bo = {.disk = b->o.disk,
+                              .path = path,
                               .no_sync = true,
                               .page_cache_bytes = BUILD_CACHE_BYTES,
                               .error = &cause};
@@ -131,19 +127,42 @@ int backup_builder_open(const struct backup_builder_options *o, struct backup_bu
     if (err != 0) {
         buf_printf(error, "the base backup is not a valid database: %s", error_cstr(&cause, err));
         buf_deinit(&cause);
-        mem_free(b);
+        b->db = NULL;
         return err;
     }
-    map_init(&b->keys);
-    map_init(&b->digests);
-    map_init(&b->lease_ttls);
-    arena_init(&b->arena, ARENA_BYTES);
     err = tx_begin(b);
     if (err == 0) {
         err = schema_tx_clear_alarms(b->tx);
     }
+    return err == 0 ? 0 : fail(b, err, "cannot modify the restored database", error);
+}
+
+static void db_close(struct backup_builder *b)
+{
+    if (b->tx != NULL) {
+        bolt_tx_rollback(b->tx);
+    }
+    if (b->db != NULL) {
+        bolt_db_close(b->db);
+    }
+    b->tx = NULL;
+    b->db = NULL;
+}
+
+int backup_builder_open(const struct backup_builder_options *o, struct backup_builder **out,
+                        struct buf *error)
+{
+    ensure(o->base_revision <= o->revision);
+    struct backup_builder *b = mem_zalloc(sizeof(*b));
+    b->o = *o;
+    b->o.path = NULL;
+    b->state_index = b->lease_index = o->base_index;
+    map_init(&b->keys);
+    map_init(&b->digests);
+    map_init(&b->lease_ttls);
+    arena_init(&b->arena, ARENA_BYTES);
+    int err = db_open(b, o->path, error);
     if (err != 0) {
-        (void)fail(b, err, "cannot modify the restored database", error);
         backup_builder_close(b);
         return err;
     }
@@ -151,12 +170,22 @@ int backup_builder_open(const struct backup_builder_options *o, struct backup_bu
     return 0;
 }
 
+int backup_builder_resume(struct backup_builder *b, const char *path, int64_t revision,
+                          struct buf *error)
+{
+    ensure(b->db == NULL && b->o.history_from == b->o.revision && revision >= b->o.revision);
+    ensure(!b->o.overrides.no_auth);
+    /* Without a list that replaces all leases, an added one could outlive its keys. */
+    if (b->has_added_lease && !b->has_lease_list) {
+        return error_append(error, ERR_MISMATCH, "the change log has no list of the leases");
+    }
+    b->o.revision = b->o.history_from = revision;
+    return db_open(b, path, error);
+}
+
 void backup_builder_close(struct backup_builder *b)
 {
-    if (b->tx != NULL) {
-        bolt_tx_rollback(b->tx);
-    }
-    bolt_db_close(b->db);
+    db_close(b);
     map_deinit(&b->keys);
     map_deinit(&b->digests);
     map_deinit(&b->lease_ttls);
@@ -259,6 +288,7 @@ static int on_record(void *arg, struct backend_rev rev, struct slice value)
         return record_put(b, rev, value);
     }
     b->has_replaced = true;
+    b->needs_cleanup |= !c->is_replaced;
     c->is_replaced = true;
     err = c->rev.main == 0 ? 0 : record_remove(b, c->rev);
     c->rev = rev.is_tombstone ? (struct backend_rev){0} : rev;
@@ -383,7 +413,7 @@ static int base_cleanup_batch(struct backup_builder *b, struct backend_rev *at)
     uint8_t key[BACKEND_TOMBSTONE_BYTES];
     struct bolt_cursor c;
     struct bolt_item item;
-    bolt_cursor_init(&c, b->tx, b->records, 0);
+    bolt_cursor_init(&c, b->tx, b->records, BOLT_READ_SCAN);
     int err = bolt_cursor_seek(&c, slice_make(key, backend_rev_encode(*at, key)), &item);
     while (err == 0) {
         struct wire_kv kv;
@@ -412,6 +442,10 @@ static int base_cleanup_batch(struct backup_builder *b, struct backend_rev *at)
 
 static int base_cleanup(struct backup_builder *b)
 {
+    if (!b->needs_cleanup) {
+        return 0;
+    }
+    b->needs_cleanup = false;
     struct backend_rev at = {0};
     int err;
     while ((err = base_cleanup_batch(b, &at)) == ERR_AGAIN) {
@@ -423,7 +457,8 @@ static int base_cleanup(struct backup_builder *b)
     return err == ERR_END ? 0 : err;
 }
 
-static int lease_ensure(struct bolt_bucket *leases, struct schema_lease lease)
+static int lease_ensure(struct backup_builder *b, struct bolt_bucket *leases,
+                        struct schema_lease lease)
 {
     uint8_t key[SCHEMA_LEASE_KEY_BYTES];
     struct bolt_value v;
@@ -434,6 +469,7 @@ static int lease_ensure(struct bolt_bucket *leases, struct schema_lease lease)
         return err;
     }
     struct buf row = BUF_INIT;
+    b->has_added_lease = true;
     schema_lease_encode(&row, &lease);
     err = bolt_bucket_put(leases, slice_make(key, sizeof(key)), buf_slice(&row));
     buf_deinit(&row);
@@ -451,13 +487,13 @@ static int leases_complete(struct backup_builder *b)
     }
     err = bolt_bucket_open(b->tx, NULL, 0, slice_cstr(SCHEMA_BUCKET_NAMES[SCHEMA_LEASE]), &leases);
     while (err == 0 && backup_lease_list_next(&list, &lease) == 0) {
-        err = lease_ensure(leases, lease);
+        err = lease_ensure(b, leases, lease);
     }
     for (const struct changed_key *c = b->newest; err == 0 && c != NULL; c = c->previous) {
         if (c->is_live && c->lease != 0) {
             int64_t ttl_s = (int64_t)(uintptr_t)map_get(&b->lease_ttls, (uint64_t)c->lease);
             lease = (struct schema_lease){c->lease, ttl_s != 0 ? ttl_s : BACKUP_LEASE_TTL_S};
-            err = lease_ensure(leases, lease);
+            err = lease_ensure(b, leases, lease);
         }
     }
     return err;
@@ -504,6 +540,6 @@ int backup_builder_finish(struct backup_builder *b, int64_t *out_last, struct bu
     if (err != 0) {
         (void)fail(b, err, "cannot finalize the restored database", error);
     }
-    backup_builder_close(b);
+    db_close(b);
     return err;
 }

@@ -17,7 +17,8 @@
  * - Alarms are removed, because they refer to members of the old cluster.
  *
  * Call backup_builder_open, backup_builder_add for each segment in plan order, then
- * backup_builder_finish. On error the reason is appended to `error`, and the file is unusable.
+ * backup_builder_finish and backup_builder_close. On error the reason is appended to `error`,
+ * and the file is unusable.
  *
  * Memory: 16 MiB per transaction, a page cache, and a map of all keys in the change log.
  * Thread: any, one at a time. Blocks on the disk.
@@ -57,10 +58,15 @@ MUST_USE int backup_builder_add(struct backup_builder *b, const struct backup_pl
 /* Sets *out to the backup_auth_version of the users and roles that the file has now. */
 MUST_USE int backup_builder_auth_version(struct backup_builder *b, uint64_t *out,
                                          struct buf *error);
-/* Completes and commits the database, then frees `b`, also on error. Does not sync the file.
+/* Completes, commits and closes the database. Does not sync the file.
  * *out_last is the main revision of the newest remaining record. */
 MUST_USE int backup_builder_finish(struct backup_builder *b, int64_t *out_last, struct buf *error);
-/* Abandons the build and frees `b`. Call it instead of backup_builder_finish. */
+/* Reopens the unchanged file of a finished build without history, and raises its target to
+ * `revision`. Further segments must not overlap the earlier ones. Returns ERR_MISMATCH if the result
+ * could differ from that of one build, or an error of backup_builder_open. */
+MUST_USE int backup_builder_resume(struct backup_builder *b, const char *path, int64_t revision,
+                                   struct buf *error);
+/* Frees `b`, and abandons the build unless it is finished. */
 void backup_builder_close(struct backup_builder *b);
 
 #endif

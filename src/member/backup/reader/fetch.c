@@ -18,6 +18,7 @@ enum { TRIES_MAX = 5, RETRY_MS = 100 };
 
 void backup_fetch_deinit(struct backup_fetch *f)
 {
+    backup_fetch_forget(f);
     objstore_call_deinit(&f->call);
 }
 

@@ -37,6 +37,8 @@ struct backup_setting_names {
     const char *allow_plaintext;
 };
 
+struct backup_replay;
+
 struct backup_fetch {
     struct env_disk *disk;
     struct objstore *store;
@@ -59,15 +61,19 @@ struct backup_fetch {
     /* Returns the free space of the file system at `path`. May be NULL, which skips the check
      * before a download. */
     int (*disk_free)(const char *path, uint64_t *out_bytes);
+    /* backup_fetch_point keeps what backup_fetch_continue needs. Only for `latest`, without history
+     * or overrides. */
+    bool keeps_replay;
     bool has_found_encrypted; /* out: it has tried to decrypt an encrypted object */
     /* Private, except that the caller may set call.timeout_ms for all following requests.
      * call.bytes holds the last object that was downloaded. */
     struct objstore_call call;
+    struct backup_replay *replay;
     bool is_done;
     bool has_other_key; /* no key matches the origin that backup_fetch_timeline_id read last */
 };
 
-/* Frees the last response. Does not close the repository. */
+/* Frees the last response and a kept replay. Does not close the repository. */
 void backup_fetch_deinit(struct backup_fetch *f);
 
 /* ---- listing ---- */
@@ -118,6 +124,16 @@ MUST_USE int backup_fetch_target(struct backup_fetch *f,
                                  const struct backup_timeline_info *timelines, size_t count,
                                  uint32_t number, struct backup_target target, const char *path,
                                  size_t *out_chosen, struct backup_point *out, struct buf *error);
+
+/* Advances the file that backup_fetch_point has built with f->keeps_replay to the current `latest`,
+ * and syncs it. Downloads only the new segments. The file must be unchanged. The arguments and the
+ * resulting data are those of backup_fetch_target.
+ * Errors: ERR_MISMATCH unless the repository has only appended segments, or those of
+ * backup_fetch_target. After any error, remove the file and call backup_fetch_target. */
+MUST_USE int backup_fetch_continue(struct backup_fetch *f,
+                                   const struct backup_timeline_info *timelines, size_t count,
+                                   uint32_t number, const char *path, struct backup_point *out,
+                                   struct buf *error);
 
 /* ---- the history of a key or a prefix ---- */
 

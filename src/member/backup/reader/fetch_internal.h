@@ -24,5 +24,7 @@ MUST_USE int backup_fetch_distrusted(const struct backup_fetch *f, const struct 
 /* Uploads one object, without retries. Returns 0 or the repository's error. */
 MUST_USE int backup_fetch_put(struct backup_fetch *f, const char *name, struct slice bytes,
                               struct buf *error);
+/* Frees f->replay, if there is one. */
+void backup_fetch_forget(struct backup_fetch *f);
 
 #endif

@@ -8,7 +8,10 @@
  * An invalid base backup is replaced by the one before it. An invalid segment is skipped, and the
  * chain decides at the end whether it was needed.
  *
- * Invariant: the result has exactly the planned revision, or the file is removed.
+ * backup_fetch_continue keeps the chain and the builder, and repeats the last three steps for the
+ * segments that were appended since.
+ *
+ * Invariant: the result has exactly the planned revision, or the call fails.
  */
 #include <inttypes.h>
 
@@ -17,11 +20,12 @@
 #include "backup/repository/base_backup.h"
 #include "backup/repository/time_marks.h"
 #include "base/err.h"
+#include "base/error_text.h"
 #include "base/log.h"
 
 enum { FILE_MODE = 0600, MB = 1000000 };
 
-struct replay {
+struct backup_replay {
     struct backup_fetch *f;
     struct backup_timeline timeline;
     struct backup_target target;
@@ -37,21 +41,24 @@ struct replay {
     struct backup_list list;
     struct backup_plan plan;
     struct backup_chain chain;
+    struct backup_builder *builder;
     uint64_t base_index;
     /* Users and roles have no revision, so two marks enclose the target. */
     uint64_t users;                 /* backup_auth_version of the file so far */
     struct backup_mark users_known; /* the last moment up to the target that had these users */
     struct backup_mark users_bound; /* the first moment from the target on; revision 0: none yet */
+    bool has_later_mark;            /* a segment has a time mark after the target */
     uint64_t interval_s;
 };
 
-static int fail_object(struct replay *r, const char *name, const char *reason, struct buf *error)
+static int fail_object(struct backup_replay *r, const char *name, const char *reason,
+                       struct buf *error)
 {
     buf_printf(error, "%s/%s: %s", r->f->store->url, name, reason);
     return ERR_CORRUPT;
 }
 
-static int fail_disk(struct replay *r, int err, const char *what)
+static int fail_disk(struct backup_replay *r, int err, const char *what)
 {
     struct env_disk *d = r->f->disk;
     buf_printf(r->error, "%s %s: ", what, r->path);
@@ -65,7 +72,7 @@ static bool is_rejection(int err)
 }
 
 /* Downloads, verifies and decrypts an object, and parses its header into r->header. */
-static int object_load(struct replay *r, const char *name, struct backup_seal *seal,
+static int object_load(struct backup_replay *r, const char *name, struct backup_seal *seal,
                        struct buf *error)
 {
     struct slice content;
@@ -81,7 +88,7 @@ static int object_load(struct replay *r, const char *name, struct backup_seal *s
 }
 
 /* Like object_load for a segment, but a rejected one only sets *out_is_valid to false. */
-static int segment_load(struct replay *r, const struct backup_segment *segment,
+static int segment_load(struct backup_replay *r, const struct backup_segment *segment,
                         struct backup_seal *seal, bool *out_is_valid)
 {
     char name[BACKUP_NAME_BYTES];
@@ -106,7 +113,7 @@ static int segment_load(struct replay *r, const struct backup_segment *segment,
 
 /* Accepts the exact time of a base backup. `backup ls` prints these times, and old base backups no
  * longer have a change log. */
-static bool time_matches_base(struct replay *r, const struct backup_list *l)
+static bool time_matches_base(struct backup_replay *r, const struct backup_list *l)
 {
     const struct backup_base *found = NULL;
     for (size_t i = 0; i < l->base_count; i++) {
@@ -123,7 +130,7 @@ static bool time_matches_base(struct replay *r, const struct backup_list *l)
 }
 
 /* Adds the time marks of the segments near the target to `search`. */
-static int marks_read(struct replay *r, const struct backup_list *l,
+static int marks_read(struct backup_replay *r, const struct backup_list *l,
                       struct backup_time_search *search)
 {
     int err = 0;
@@ -147,7 +154,7 @@ static int marks_read(struct replay *r, const struct backup_list *l,
     return err;
 }
 
-static int time_resolve(struct replay *r, const struct backup_list *l)
+static int time_resolve(struct backup_replay *r, const struct backup_list *l)
 {
     struct backup_time_search search = {.time_s = r->target.at,
                                         .has_other_timelines = r->target.has_other_timelines};
@@ -174,7 +181,7 @@ static int time_resolve(struct replay *r, const struct backup_list *l)
 
 /* ---- the base backup ---- */
 
-static int base_trust_check(struct replay *r)
+static int base_trust_check(struct backup_replay *r)
 {
     const struct backup_base *base = &r->plan.base;
     const struct backup_distrust *d = backup_base_distrust(&r->list, r->header->member_id, base);
@@ -182,7 +189,7 @@ static int base_trust_check(struct replay *r)
                      : backup_fetch_distrusted(r->f, d, "base backup of", base->revision, r->error);
 }
 
-static int pieces_join(struct replay *r, struct backup_base_join *j)
+static int pieces_join(struct backup_replay *r, struct backup_base_join *j)
 {
     struct backup_base base = r->plan.base;
     uint64_t previous_hash = 0;
@@ -215,7 +222,7 @@ static int pieces_join(struct replay *r, struct backup_base_join *j)
     return 0;
 }
 
-static int base_download(struct replay *r)
+static int base_download(struct backup_replay *r)
 {
     struct env_disk *d = r->f->disk;
     struct backup_base_join j;
@@ -244,20 +251,21 @@ static int base_download(struct replay *r)
 
 /* ---- users, roles and leases ---- */
 
-static bool is_time_target(const struct replay *r)
+static bool is_time_target(const struct backup_replay *r)
 {
     return r->target.kind == BACKUP_TO_TIME;
 }
 
 /* The time in a name is rounded down. */
-static bool may_end_after_target(const struct replay *r, const struct backup_segment *segment)
+static bool may_end_after_target(const struct backup_replay *r,
+                                 const struct backup_segment *segment)
 {
     return segment->to > r->plan.revision || (is_time_target(r) && segment->time_s >= r->target.at);
 }
 
 /* Decides whether to apply a segment's users and roles, which are as of its end. They must not have
  * a change from after the target. */
-static bool state_applies(const struct replay *r, const struct backup_segment *segment)
+static bool state_applies(const struct backup_replay *r, const struct backup_segment *segment)
 {
     const struct backup_header *h = r->header;
     uint64_t at_target = r->auth_version;
@@ -270,9 +278,10 @@ static bool state_applies(const struct replay *r, const struct backup_segment *s
     return h->auth_version <= at_target;
 }
 
-static void users_observe(struct replay *r, struct backup_mark m)
+static void users_observe(struct backup_replay *r, struct backup_mark m)
 {
     bool is_after = m.revision > r->plan.revision || (is_time_target(r) && m.time_s > r->target.at);
+    r->has_later_mark |= is_after;
     if (!is_after && m.auth_version <= r->users && m.revision >= r->users_known.revision) {
         r->users_known = m;
     } else if (is_after && r->users_bound.revision == 0) {
@@ -280,7 +289,7 @@ static void users_observe(struct replay *r, struct backup_mark m)
     }
 }
 
-static int users_track(struct replay *r, struct backup_builder *b,
+static int users_track(struct backup_replay *r, struct backup_builder *b,
                        const struct backup_segment *segment)
 {
     const struct backup_header *h = r->header;
@@ -299,7 +308,7 @@ static int users_track(struct replay *r, struct backup_builder *b,
 
 /* Users may be one upload interval older than the target. The ones in between are lost if they
  * changed twice while uploads were interrupted. */
-static int users_verify(const struct replay *r)
+static int users_verify(const struct backup_replay *r)
 {
     const struct backup_mark *known = &r->users_known;
     int64_t age_s = r->users_bound.time_s - known->time_s; /* negative: a clock was wrong */
@@ -325,7 +334,7 @@ static int users_verify(const struct replay *r)
 
 /* Fails if the target needs a record that a member uploaded while it may have held wrong data.
  * `reached` is the revision before the first one that the segment adds. */
-static int segment_trust_check(struct replay *r, const struct backup_segment *segment,
+static int segment_trust_check(struct backup_replay *r, const struct backup_segment *segment,
                                int64_t reached)
 {
     const struct backup_distrust *d =
@@ -337,7 +346,7 @@ static int segment_trust_check(struct replay *r, const struct backup_segment *se
                                    reached > d->from ? reached : d->from, r->error);
 }
 
-static int segment_apply(struct replay *r, struct backup_builder *b,
+static int segment_apply(struct backup_replay *r, struct backup_builder *b,
                          struct backup_plan_segment part)
 {
     char name[BACKUP_NAME_BYTES];
@@ -375,7 +384,7 @@ static int segment_apply(struct replay *r, struct backup_builder *b,
     return users_track(r, b, &part.name);
 }
 
-static int chain_verify(struct replay *r)
+static int chain_verify(struct backup_replay *r)
 {
     ensure(r->chain.count == r->plan.part_count);
     struct backup_chain_point point;
@@ -396,7 +405,7 @@ static int chain_verify(struct replay *r)
     return 0;
 }
 
-static int log_apply(struct replay *r, int64_t *out_last)
+static int log_begin(struct backup_replay *r)
 {
     const struct backup_plan *p = &r->plan;
     const struct backup_builder_options o = {.disk = r->f->disk,
@@ -407,8 +416,7 @@ static int log_apply(struct replay *r, int64_t *out_last)
                                              .history_from = r->f->has_history ? r->f->history_from
                                                                                : p->revision,
                                              .overrides = r->f->overrides};
-    struct backup_builder *b;
-    int err = backup_builder_open(&o, &b, r->error);
+    int err = backup_builder_open(&o, &r->builder, r->error);
     if (err != 0) {
         return err;
     }
@@ -416,30 +424,28 @@ static int log_apply(struct replay *r, int64_t *out_last)
     r->users_known = (struct backup_mark){p->base.time_s, p->base.revision};
     r->users_bound =
         (struct backup_mark){r->target.at, is_time_target(r) ? p->revision : 0, r->auth_version};
-    err = backup_builder_auth_version(b, &r->users, r->error);
-    for (size_t i = 0; err == 0 && i < p->part_count; i++) {
-        err = segment_apply(r, b, p->parts[i]);
+    return backup_builder_auth_version(r->builder, &r->users, r->error);
+}
+
+/* Applies the segments of the plan that the chain does not have yet. */
+static int log_apply(struct backup_replay *r)
+{
+    while (r->chain.count < r->plan.part_count) {
+        int err = segment_apply(r, r->builder, r->plan.parts[r->chain.count]);
+        if (err != 0) {
+            return err;
+        }
     }
+    int err = chain_verify(r);
     if (err != 0) {
-        goto out;
-    }
-    err = chain_verify(r);
-    if (err != 0) {
-        goto out;
-    }
-    err = users_verify(r);
-out:
-    backup_chain_deinit(&r->chain);
-    if (err != 0) {
-        backup_builder_close(b);
         return err;
     }
-    return backup_builder_finish(b, out_last, r->error);
+    return users_verify(r);
 }
 
 /* ---- the recovery point ---- */
 
-static int file_sync(struct replay *r)
+static int file_sync(struct backup_replay *r)
 {
     struct env_disk *d = r->f->disk;
     struct env_file *file;
@@ -451,8 +457,26 @@ static int file_sync(struct replay *r)
     return err == 0 ? 0 : fail_disk(r, err, "cannot sync");
 }
 
+static int point_complete(struct backup_replay *r, struct backup_point *out)
+{
+    int err = log_apply(r);
+    if (err != 0) {
+        return err;
+    }
+    *out = (struct backup_point){.revision = r->plan.revision,
+                                 .time_s = r->plan.time_s,
+                                 .base = r->plan.base.revision,
+                                 .timeline = r->timeline,
+                                 .timeline_id = r->timeline_id};
+    err = backup_builder_finish(r->builder, &out->last_record, r->error);
+    if (err != 0) {
+        return err;
+    }
+    return file_sync(r);
+}
+
 /* Estimates the database size from the piece count, without the last piece. */
-static int free_space_check(struct replay *r)
+static int free_space_check(struct backup_replay *r)
 {
     const struct backup_fetch *f = r->f;
     uint64_t need = (uint64_t)(r->plan.base.piece_count - 1) * BACKUP_PIECE_BYTES;
@@ -473,7 +497,7 @@ static int free_space_check(struct replay *r)
 }
 
 /* Excludes `base` from the target and returns ERR_AGAIN. `error` says why it was rejected. */
-static int base_exclude(struct replay *r, const struct backup_base *base, struct buf *error)
+static int base_exclude(struct backup_replay *r, const struct backup_base *base, struct buf *error)
 {
     log_warn("rejected a base backup; trying the previous one", LOG_STR("error", buf_cstr(error)));
     buf_append_slice(&r->rejected, r->rejected.len == 0 ? buf_slice(error) : SLICE_NULL);
@@ -483,7 +507,7 @@ static int base_exclude(struct replay *r, const struct backup_base *base, struct
 
 /* The error message names the nearest recovery point, which must not depend on a forged base
  * backup. */
-static int nearest_point_confirm(struct replay *r, const struct backup_list *l)
+static int nearest_point_confirm(struct backup_replay *r, const struct backup_list *l)
 {
     const struct backup_listed_base *base = backup_list_base(l, r->target);
     char name[BACKUP_NAME_BYTES];
@@ -500,15 +524,15 @@ static int nearest_point_confirm(struct replay *r, const struct backup_list *l)
     return err;
 }
 
-static int target_list(struct replay *r)
+static int target_list(struct backup_replay *r)
 {
     backup_list_deinit(&r->list);
     return backup_fetch_list(r->f, r->timeline, r->target, &r->list, r->error);
 }
 
-static int plan_make(struct replay *r)
+static int plan_make(struct backup_replay *r)
 {
-    ensure(r->plan.parts == NULL); /* the previous attempt has freed its plan */
+    backup_plan_deinit(&r->plan);
     int err = target_list(r);
     if (err != 0) {
         return err;
@@ -535,7 +559,7 @@ static int plan_make(struct replay *r)
 }
 
 /* Returns ERR_AGAIN if the base backup is invalid. r->target then excludes it. */
-static int attempt(struct replay *r, struct backup_point *out)
+static int attempt(struct backup_replay *r, struct backup_point *out)
 {
     int err = plan_make(r);
     if (err != 0) {
@@ -555,44 +579,59 @@ static int attempt(struct replay *r, struct backup_point *out)
     if (err != 0) {
         goto out;
     }
-    err = log_apply(r, &out->last_record);
+    err = log_begin(r);
     if (err != 0) {
         goto out;
     }
-    err = file_sync(r);
+    err = point_complete(r, out);
 out:
     backup_read_ahead_destroy(r->ahead);
-    out->revision = r->plan.revision;
-    out->time_s = r->plan.time_s;
-    out->base = r->plan.base.revision;
-    out->timeline = r->timeline;
-    out->timeline_id = r->timeline_id;
-    backup_plan_deinit(&r->plan);
     return err;
+}
+
+void backup_fetch_forget(struct backup_fetch *f)
+{
+    struct backup_replay *r = f->replay;
+    if (r == NULL) {
+        return;
+    }
+    if (r->builder != NULL) {
+        backup_builder_close(r->builder);
+    }
+    backup_chain_deinit(&r->chain);
+    backup_plan_deinit(&r->plan);
+    backup_list_deinit(&r->list);
+    buf_deinit(&r->rejected);
+    mem_free(r->header);
+    mem_free(r);
+    f->replay = NULL;
 }
 
 int backup_fetch_point(struct backup_fetch *f, struct backup_timeline timeline,
                        struct backup_target target, const char *path, struct backup_point *out,
                        struct buf *error)
 {
-    struct replay r = {
-        .f = f, .timeline = timeline, .target = target, .path = path, .error = error};
+    backup_fetch_forget(f);
     if (env_exists(f->disk, path)) {
         buf_printf(error, "%s already exists", path);
         return ERR_EXISTS;
     }
-    int err = backup_fetch_timeline_id(f, timeline, &r.timeline_id, error);
-    r.header = mem_alloc(sizeof(*r.header));
+    struct backup_replay *r = mem_alloc(sizeof(*r));
+    *r = (struct backup_replay){
+        .f = f, .timeline = timeline, .target = target, .path = path, .error = error};
+    r->header = mem_alloc(sizeof(*r->header));
+    f->replay = r;
+    int err = backup_fetch_timeline_id(f, timeline, &r->timeline_id, error);
     if (err == 0) {
-        err = attempt(&r, out);
+        err = attempt(r, out);
     }
     while (err == ERR_AGAIN) {
         buf_clear(error);
-        err = attempt(&r, out);
+        err = attempt(r, out);
     }
-    mem_free(r.header);
-    backup_list_deinit(&r.list);
-    buf_deinit(&r.rejected);
+    if (err != 0 || !f->keeps_replay) {
+        backup_fetch_forget(f);
+    }
     if (err != 0) {
         (void)env_remove_large(f->disk, path);
         return err;
@@ -618,5 +657,108 @@ int backup_fetch_target(struct backup_fetch *f, const struct backup_timeline_inf
     if (err == ERR_NOT_FOUND) {
         backup_timeline_suggest(timelines, count, *out_chosen, target, error);
     }
+    return err;
+}
+
+/* ---- continuing to a newer `latest` ---- */
+
+static bool is_same_base(const struct backup_base *a, const struct backup_base *b)
+{
+    return a->revision == b->revision && a->time_s == b->time_s && a->random == b->random &&
+           a->piece_count == b->piece_count;
+}
+
+/* Returns true if the plan only appends to the chain. An overlap could not be compared any more. */
+static bool plan_extends(const struct backup_plan *p, const struct backup_chain *c)
+{
+    if (!is_same_base(&p->base, &c->base) || p->part_count < c->count) {
+        return false;
+    }
+    for (size_t i = 0; i < c->count; i++) {
+        const struct backup_segment *listed = &p->parts[i].name, *applied = &c->entries[i].name;
+        if (backup_segment_compare(listed, applied) != 0 || listed->bytes != applied->bytes) {
+            return false;
+        }
+    }
+    for (size_t i = c->count; i < p->part_count; i++) {
+        if (p->parts[i].name.from < c->revision) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Returns true if a distrust record may cover an object of the plan. */
+static bool may_be_distrusted(const struct backup_replay *r)
+{
+    for (size_t i = 0; i < r->list.distrust_count; i++) {
+        if (r->list.distrusts[i].to >= r->plan.base.revision) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Plans again. Fails unless a full read would treat the applied objects as the first read has. */
+static int plan_renew(struct backup_replay *r, const struct backup_timeline_info *newest)
+{
+    if (!backup_timeline_is_same(newest->timeline, r->timeline) || newest->id != r->timeline_id) {
+        return error_append(r->error, ERR_MISMATCH, "the timeline has changed");
+    }
+    if (r->rejected.len > 0) {
+        return error_append(r->error, ERR_MISMATCH, "an object was rejected");
+    }
+    if (r->has_later_mark) {
+        return error_append(r->error, ERR_MISMATCH, "the change log ended inside a backlog");
+    }
+    int err = plan_make(r);
+    if (err != 0) {
+        return err;
+    }
+    if (may_be_distrusted(r)) {
+        return error_append(r->error, ERR_MISMATCH, "a member may have uploaded wrong data");
+    }
+    if (!plan_extends(&r->plan, &r->chain)) {
+        return error_append(r->error, ERR_MISMATCH,
+                            "the base backup or an earlier part of the change log has changed");
+    }
+    return 0;
+}
+
+static int replay_continue(struct backup_replay *r, const struct backup_timeline_info *newest,
+                           struct backup_point *out)
+{
+    int err = plan_renew(r, newest);
+    if (err != 0) {
+        return err;
+    }
+    err = backup_builder_resume(r->builder, r->path, r->plan.revision, r->error);
+    if (err != 0) {
+        return err;
+    }
+    if (r->plan.revision > r->chain.revision) {
+        r->users_bound = (struct backup_mark){0};
+    }
+    r->ahead = backup_read_ahead_create(r->f, r->timeline);
+    backup_read_ahead_add_log(r->ahead, &r->plan, r->chain.count);
+    err = point_complete(r, out);
+    backup_read_ahead_destroy(r->ahead);
+    return err;
+}
+
+int backup_fetch_continue(struct backup_fetch *f, const struct backup_timeline_info *timelines,
+                          size_t count, uint32_t number, const char *path, struct backup_point *out,
+                          struct buf *error)
+{
+    struct backup_replay *r = f->replay;
+    size_t chosen;
+    ensure(r != NULL && r->target.kind == BACKUP_LATEST);
+    r->path = path;
+    r->error = error;
+    int err = backup_timeline_choose_latest(timelines, count, number, &chosen, error);
+    if (err == 0) {
+        err = replay_continue(r, &timelines[chosen], out);
+    }
+    backup_fetch_forget(f);
     return err;
 }
