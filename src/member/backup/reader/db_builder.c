@@ -18,7 +18,7 @@
 #include "schema/schema.h"
 #include "wire/kv.h"
 
-enum { BUILD_TX_BYTES = 16 << 20, BUILD_CACHE_BYTES = 64 << 20 };
+enum { BUILD_TX_BYTES = 16 << 20, BUILD_CACHE_BYTES = 32 << 20 };
 enum { PAGE_BYTES = 4096, ARENA_BYTES = 64 << 10 };
 
 /* A key that the change log has modified. */
