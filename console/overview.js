@@ -146,7 +146,9 @@ export class Overview {
       const leader = await call('maintenance/status').then((s) => s.leader || '0', (e) => (NO_RESPONSE_CODES.includes(e.code) ? null : shown));
       if (leader !== shown && this.leader === shown && !this.root.classList.contains('stale')) {
         this.drawMembers(this.rows.map((r) => ({ ...r, role: leader && r.id === idText(leader) ? 'Leader' : '–', state: 'checking' })));
-        this.drawHeadline('new', 'Checking', leader ? 'The leader has changed.' : `${this.ownName} does not respond.`);
+        if (leader === null) this.drawHeadline('bad', 'No response', `${this.ownName} does not respond. The other members are being checked.`);
+        else this.drawHeadline('new', 'Checking', leader === '0' ? `${this.ownName} has no leader.` : 'The leader has changed.');
+        if (leader === null) this.context.onError({ code: 0 });
       }
     }
     setTimeout(() => this.checkLeader(), LEADER_INTERVAL_MS);
@@ -349,6 +351,7 @@ export class Overview {
       : e.code === 0 ? ['No response', 'The data below is out of date. The console keeps retrying.']
         : ['The request was rejected', e.message];
     this.root.classList.add('stale');
+    if (this.rows) this.drawMembers(this.rows.map((r) => ({ ...r, role: '–', state: 'checking' })));
     this.drawHeadline(e.wantsLogin ? 'new' : 'bad', title, text);
   }
 }

@@ -24,7 +24,7 @@ WAIT_S = 60
 # Users often export the variables that this script prints, and the programs reject a setting that is given both as a
 # variable and as a flag.
 ENV = {k: v for k, v in os.environ.items()
-       if not k.startswith(('ETCD_', 'ETCDCTL_')) or k.startswith('ETCD_BACKUP_')}
+       if not k.startswith(('ETCD_', 'ETCDCTL_')) or k.startswith('ETCD_BACKUP_')} | {'CAIRNCTL_CONFIG': 'none'}
 
 
 def port_in_use():
@@ -58,8 +58,10 @@ def command(binary, base, members, name, client, peer):
 
 
 def start(bins, base, members, member, env):
+    """The member ends with this process, even after SIGKILL."""
     with open(base / f'{member[0]}.log', 'ab') as log:
-        return subprocess.Popen(command(bins / 'cairn', base, members, *member), env=env, stdout=log, stderr=log, start_new_session=True)
+        return subprocess.Popen(['setpriv', '--pdeathsig=TERM', *command(bins / 'cairn', base, members, *member)],
+                                env=env, stdout=log, stderr=log, start_new_session=True)
 
 
 def flags(base, members):

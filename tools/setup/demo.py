@@ -6,6 +6,7 @@ It fails if a step does. The snapshot and the stopped members stay in --dir unti
 import argparse
 import base64
 import contextlib
+import fcntl
 import json
 import os
 import pathlib
@@ -51,7 +52,7 @@ class Demo:
         self.bins, self.base, self.members, self.processes = bins, pathlib.Path(), free_members(), []
         flags = cluster.flags(self.base, self.members)
         self.settings = {f'ETCDCTL_{name[2:].upper()}': value for name, value in zip(flags[::2], flags[1::2])}
-        self.env = {k: v for k, v in cluster.ENV.items() if not k.startswith(('CAIRN', 'ETCD'))} | {'CAIRNCTL_CONFIG': 'none'}
+        self.env = {k: v for k, v in cluster.ENV.items() if not k.startswith(('CAIRN_', 'ETCD'))}
 
     def run(self, command, check=True, **options):
         env = self.env | self.settings | {'PATH': f'{self.bins}:{os.environ["PATH"]}'}
@@ -143,13 +144,21 @@ class Demo:
             self.query(f'get /demo/restored --endpoints=https://127.0.0.1:{port}')
 
 
+def lock(path):
+    try:
+        fcntl.flock(os.open(path, os.O_CREAT), fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        sys.exit(f'another demo runs in {path.parent}')
+
+
 def enter(directory):
     if (directory / MARKER).exists():
+        lock(directory / MARKER)
         shutil.rmtree(directory)
     elif directory.exists():
         sys.exit(f'{directory} is not from an earlier demo. Move it, or choose another directory with ARGS=--dir=NAME')
     directory.mkdir()
-    (directory / MARKER).touch()
+    lock(directory / MARKER)
     os.chdir(directory)
 
 
@@ -162,12 +171,12 @@ def main():
     for number in signal.SIGINT, signal.SIGTERM, signal.SIGHUP:
         signal.signal(number, lambda *_: sys.exit('The demo was interrupted.'))
     demo = Demo(cluster.ROOT / args.build / 'bin')
-    enter(args.dir)
     try:
+        enter(args.dir)
         for step in demo.load, demo.fail_over, demo.save, demo.undelete, demo.restore:
             step()
-    except subprocess.SubprocessError as e:
-        sys.exit(f'The demo has failed: {e} The logs are in {args.dir}.')
+    except (OSError, subprocess.SubprocessError) as e:
+        sys.exit(f'The demo has failed: {e}\nAny logs are in {args.dir}.')
     finally:
         cluster.stop(demo.processes)
     print(f'\nAll steps have passed, and the members are stopped. To browse the snapshot:\n'

@@ -15,7 +15,7 @@ packages() {
         ;;
     unit) echo "$(packages build) libcmocka-dev libnghttp2-dev" ;;
     chaos) echo "gcc libc6-dev iproute2 nftables strace e2fsprogs mount openssl util-linux" ;;
-    cluster) echo "python3 openssl" ;;
+    cluster) echo "python3 openssl util-linux" ;;
     clients) echo "$(packages cluster) python3-grpcio python3-protobuf python3-hpack protobuf-compiler" ;;
     # Never add etcd-server or prometheus: installing them starts a service. The tests use tools/setup/unpack_deb.sh.
     test) echo "$(packages unit) zstd $(packages clients) python3-pytest python3-websocket ca-certificates curl iproute2 util-linux mount procps" ;;

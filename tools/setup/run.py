@@ -15,6 +15,8 @@ import sys
 
 LOGS = pathlib.Path('build-logs')
 LINES_AFTER_A_FAILURE = 20
+OTHER_PORTS = ('  make run ARGS="--listen-client-urls=http://127.0.0.1:3379 --advertise-client-urls=http://127.0.0.1:3379 '
+               '--listen-peer-urls=http://127.0.0.1:3380"')
 
 
 def build(directory):
@@ -36,6 +38,9 @@ def build(directory):
 
 
 def print_instructions(directory, flags, log):
+    if 'ETCD_CONFIG_FILE' in os.environ or any('-config-file' in flag for flag in flags):
+        print(f'Cairn listens on the URLs of its configuration file. Its log is {log}. Ctrl-C stops it.', flush=True)
+        return
     given = re.findall(r'-listen-client-urls[= ](\S+)', ' '.join(flags))
     url = given[-1] if given else os.environ.get('ETCD_LISTEN_CLIENT_URLS')
     ctl = f'{directory}/bin/cairnctl' + (f' --endpoints={url}' if url else '')
@@ -44,8 +49,8 @@ def print_instructions(directory, flags, log):
           '\n`make demo` shows a failover, an undelete and a restore.', sep='\n', flush=True)
 
 
-def failure_of(log):
-    lines = log.read_text().splitlines()
+def failure_of(log, start):
+    lines = log.read_bytes()[start:].decode(errors='replace').splitlines()
     try:
         last = json.loads(lines[-1])
         return [str(last[field]) for field in ('msg', 'error', 'next') if field in last]
@@ -57,6 +62,7 @@ def serve(directory, flags):
     """The member reports its readiness as it would to systemd. A port could be another server's."""
     path, name, stops = LOGS / 'cairn.log', f'cairn-run-{os.getpid()}', []
     with open(path, 'a') as log, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
+        start = log.tell()
         notify.bind(f'\0{name}')
         member = subprocess.Popen([f'{directory}/bin/cairn', *flags], stderr=log, env=os.environ | {'NOTIFY_SOCKET': f'@{name}'})
 
@@ -69,7 +75,7 @@ def serve(directory, flags):
             if select.select([notify], [], [], 0.1)[0] and b'READY=1' in notify.recv(4096):
                 print_instructions(directory, flags, path)
     if member.returncode != 0 and not stops:
-        sys.exit('\n'.join([*failure_of(path), f'The member has stopped. See {path}.']))
+        sys.exit('\n'.join([*failure_of(path, start), f'The member has stopped. See {path}. To pass flags, such as other ports:', OTHER_PORTS]))
 
 
 if __name__ == '__main__':

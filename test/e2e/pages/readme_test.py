@@ -46,7 +46,7 @@ def test_blocks_for_an_ordinary_user(t):
             typed[-1] += ' > out & until grep -q "second shell" out; do kill -0 $! || break; sleep 0.1; done'
     results = shell(t, typed)
     assert all(rc == 0 for _, rc in results), (results, (t.dir / 'log').read_text())
-    for expected in 'All steps have passed', 'greeting\nhello', 'kind: Deployment', '9 applied', 'rebuilt, no loss detected':
+    for expected in 'All steps have passed', 'greeting\nhello', 'kind: Deployment', '9 to add', 'rebuilt, no loss detected':
         assert any(expected in text for text, _ in results), (expected, results)
 
 
