@@ -356,14 +356,14 @@ deb:
 	@tools/setup/deps.sh build deb
 	@tools/release/deb.sh $(BUILD)/deb
 
-## dist           build a tar file of static programs, with checksums, an SBOM and licenses, in build/dist/ (ARCH=arm64 cross-builds)
+## dist           build a tar file of static programs, with checksums, an SBOM and licenses, in build/dist/ (needs root; ARCH=arm64 cross-builds)
 dist:
-	@tools/setup/deps.sh build dist
-	@$(if $(ARCH),tools/release/cross.sh,tools/release/dist.sh) $(BUILD)/dist $(ARCH)
+	@tools/setup/deps.sh dist
+	@tools/release/in_root.sh dist.sh $(BUILD)/dist $(ARCH)
 
 ## image          build Cairn's OCI image and the replacements for etcd's images in build/dist/ (needs no daemon; ARCH=arm64 cross-builds)
 image: dist
-	@SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) tools/release/image.py $(BUILD)/dist
+	@SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct) tools/release/in_root.sh image.py $(BUILD)/dist $(ARCH)
 
 ## image-push     push the images for amd64 and arm64: make image-push REGISTRY=registry.example.com/cairn [IMAGES=build/release] [ARCHES=amd64]
 .PHONY: image-push

@@ -84,7 +84,8 @@ endif
 
 threads_dep = dependency('threads')
 crypto_dep = dependency('libcrypto', version: '>=3.0')
-ssl_dep = dependency('libssl', version: '>=3.0')
+# What we ship has the post-quantum key exchange that etcd negotiates.
+ssl_dep = dependency('libssl', version: is_static ? '>=3.5' : '>=3.0')
 # Debian has no static ISA-L library, so static builds use the implementation in base/crc32c.
 isal_dep = is_static ? declare_dependency() : dependency('libisal')
 zlib_dep = dependency('zlib')
@@ -103,7 +104,7 @@ if get_option('b_sanitize') != 'none'
   crypt_dep = declare_dependency(link_args: '-Wl,--push-state,--no-as-needed,-lcrypt,--pop-state')
 endif
 # HTTP/1 parser: llhttp if it is installed, otherwise http_parser.
-llhttp_dep = dependency('libllhttp', required: false)
+llhttp_dep = dependency('libllhttp', required: is_static)
 if llhttp_dep.found()
   http1_dep = declare_dependency(dependencies: llhttp_dep, compile_args: '-DCAIRN_LLHTTP=1')
 else

@@ -7,6 +7,7 @@ import hashlib
 import io
 import json
 import os
+import pathlib
 import re
 import shutil
 import signal
@@ -15,6 +16,7 @@ import tarfile
 import time
 
 from cairn_test import HANG_S, PROXY_ENV, ROOT, Skip, environment, free_port
+from cluster import Cluster
 from image_files import image_files
 from overlay_root import Root
 
@@ -37,9 +39,10 @@ def built(t, name):
     """Builds the release in a fresh copy of the tree, without ccache. Returns the output directory."""
     tree = t.dir / name / 'tree'
     copy_sources(tree)
-    env = environment(PROXY_ENV, {'CCACHE_DISABLE': '1', 'SOURCE_DATE_EPOCH': '1700000000', 'MAKEFLAGS': ''})
-    r = subprocess.run(['sh', '-c', 'tools/release/dist.sh out && tools/release/image.py out'], cwd=tree, env=env, timeout=BUILD_S,
-                       stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    env = environment(PROXY_ENV, {'CCACHE_DISABLE': '1', 'SOURCE_DATE_EPOCH': '1700000000', 'MAKEFLAGS': '',
+                                  'CAIRN_DIST_ROOT': str(ROOT / 'build-static-root')})
+    r = subprocess.run(['sh', '-c', 'tools/release/in_root.sh dist.sh out && tools/release/in_root.sh image.py out'], cwd=tree, env=env,
+                       timeout=BUILD_S, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
     assert r.returncode == 0, r.stdout[-4000:]
     return tree / 'out'
 
@@ -162,11 +165,25 @@ def test_debian_13(t):
 
 def test_arm64(t):
     """Cross-compiles for arm64 and runs a member and a client under qemu."""
-    root = Root(t)
-    if os.uname().machine != 'x86_64' or root.run(f'cd {ROOT} && tools/setup/deps.sh arm64', ok=False)[1] != 0:
+    if os.uname().machine != 'x86_64':
         raise Skip('cannot install the compiler, qemu or libraries for arm64')
-    root.run(f'cd {ROOT} && tools/release/dist.sh /tmp/arm arm64', timeout=BUILD_S)
-    output = root.run(f'''cd /tmp/arm && sha256sum -c SHA256SUMS && cd cairn-*-linux-arm64 || exit 1
+    t.run([ROOT / 'tools/release/in_root.sh', 'dist.sh', t.build / 'dist-arm64', 'arm64'], env=PROXY_ENV, timeout=BUILD_S)
+    root = Root(t)
+    root.install('qemu-user-static')
+    output = root.run(f'''cd {t.build}/dist-arm64 && sha256sum -c SHA256SUMS && cd cairn-*-linux-arm64 || exit 1
 readelf -h cairn | grep AArch64 && ! readelf -lW cairn | grep INTERP || exit 1
 {smoke_script('qemu-aarch64-static')}''')[0]
     assert 'linux/arm64' in output and 'a\nb\n' in output, output
+
+
+def test_maintained_libraries(t):
+    """Go's client, which is also that of etcd and Kubernetes, negotiates the post-quantum key exchange."""
+    archive = t.run([ROOT / 'tools/release/in_root.sh', 'dist.sh', t.dir / 'dist'], env=PROXY_ENV, timeout=BUILD_S)[0].split()[-1]
+    tree = pathlib.Path(archive.removesuffix('.tar.gz'))
+    versions = {c['name']: c['version'] for c in json.loads((tree / 'sbom.cdx.json').read_text())['components']}
+    assert [int(n) for n in versions['openssl'].split('.')[:2]] >= [3, 5] and 'http-parser' not in versions, versions
+    assert 'node-undici' in versions, versions  # Debian's source package of llhttp
+    c = Cluster(t, is_tls=True, binary=str(tree / 'cairn')).start()
+    out = t.run(['go', 'run', ROOT / 'test/package/handshake.go', c.certs, c.members[0].url], env={'CGO_ENABLED': '0'})[0]
+    print(versions, out)
+    assert out.split() == ['200', 'X25519MLKEM768']

@@ -5,7 +5,7 @@ from overlay_root import Root
 
 
 def test_install_upgrade_and_remove(t):
-    archive = t.run([ROOT / 'tools/release/dist.sh', t.dir / 'dist'], env=PROXY_ENV, timeout=HANG_S * 15)[0].split()[-1]
+    archive = t.run([ROOT / 'tools/release/in_root.sh', 'dist.sh', t.dir / 'dist'], env=PROXY_ENV, timeout=HANG_S * 15)[0].split()[-1]
     newer = t.dir / f'cairn-99.0.0-linux-{archive.rpartition("-")[2]}'
     newer.symlink_to(archive)
     root = Root(t)

@@ -2,6 +2,7 @@
 # make dist: builds statically linked programs and packs them into a tar file, with checksums, an SBOM and licenses.
 # usage: tools/release/dist.sh DIR [ARCH]      (ARCH: amd64 or arm64; the default is this machine's)
 #
+# It needs the libraries of Debian 13; see tools/release/in_root.sh.
 # The build is reproducible: the debug information has relative paths, and all files get one timestamp.
 # A second archive has the symbols and line numbers for crash reports (docs/troubleshooting/crashes.md).
 set -eu

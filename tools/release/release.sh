@@ -45,7 +45,7 @@ done
 for arch in ${*:-$native}; do
     cross=$arch
     [ "$arch" != "$native" ] || cross=""
-    rm -rf "build-static${cross:+-$cross}" # tools/release/dist.sh would reuse it with its old options
+    rm -rf "build-static${cross:+-$cross}" "build-static-root${cross:+-$cross}" # they may have old options and libraries
     make --no-print-directory image BUILD="$work/$arch" ARCH="$cross"
     for suffix in tar.gz symbols.tar.gz cdx.json oci.tar; do
         cp "$work/$arch/dist/cairn-$version-linux-$arch.$suffix" "$work/files"

@@ -2,7 +2,7 @@
 # Installs the missing packages that a make target needs, on Debian, Ubuntu or Fedora. If all are installed, it prints
 # nothing and needs no privileges.
 # usage: tools/setup/deps.sh GROUP...
-#        (build unit chaos cluster clients test test-rest nightly release-check check bench fuzz deb dist cov docs arm64 push containers)
+#        (build unit chaos cluster clients test test-rest nightly release-check check bench fuzz deb dist static cov docs arm64 push containers)
 set -eu
 
 # Prints Debian's names. Of A|B, one is enough, and the first available one is installed.
@@ -11,7 +11,7 @@ packages() {
     build)
         echo "gcc meson ninja-build pkgconf libc6-dev libuv1-dev libssl-dev libprotobuf-c-dev protobuf-c-compiler" \
             "protobuf-compiler libyaml-dev libisal-dev libcrypt-dev zlib1g-dev libzstd-dev libwslay-dev" \
-            "libhttp-parser-dev|libllhttp-dev"
+            "libllhttp-dev|libhttp-parser-dev"
         ;;
     unit) echo "$(packages build) libcmocka-dev libnghttp2-dev" ;;
     chaos) echo "gcc libc6-dev iproute2 nftables strace e2fsprogs mount openssl util-linux" ;;
@@ -24,7 +24,7 @@ packages() {
             "chromium|chromium-browser nghttp2-client valgrind"
         ;;
     nightly) echo "$(packages test-rest) $(packages dist) systemd debian-archive-keyring" ;;
-    release-check) echo "$(packages nightly) $(packages containers) debootstrap" ;;
+    release-check) echo "$(packages nightly) $(packages containers)" ;;
     push) echo "python3 skopeo" ;;
     # The tests unpack containerd, runc and docker-registry, so that no service starts.
     containers) echo "$(packages test) $(packages push) libseccomp2 nftables" ;;
@@ -35,9 +35,11 @@ packages() {
     arm64)
         echo "gcc-aarch64-linux-gnu qemu-user-static libc6-dev:arm64 libuv1-dev:arm64" \
             "libssl-dev:arm64 libprotobuf-c-dev:arm64 libyaml-dev:arm64 libcrypt-dev:arm64 zlib1g-dev:arm64" \
-            "libzstd-dev:arm64 libhttp-parser-dev:arm64|libllhttp-dev:arm64"
+            "libzstd-dev:arm64 libllhttp-dev:arm64"
         ;;
-    dist) echo cmake ca-certificates ;; # cmake builds wslay; the image has the public CAs
+    dist) echo debootstrap debian-archive-keyring util-linux mount ;;
+    # Inside the root of tools/release/in_root.sh. cmake builds wslay, and the image has the public CAs.
+    static) echo "$(packages build) git cmake g++ make ca-certificates" ;;
     deb) echo "dpkg-dev debhelper" ;;
     cov) echo gcovr ;;
     docs) echo "python3 python3-venv" ;;
@@ -54,7 +56,7 @@ fedora_name() {
     libc6-dev) echo glibc-devel ;;
     libclang-rt-dev) echo compiler-rt ;;
     libcrypt-dev) echo libxcrypt-devel ;;
-    libhttp-parser-dev*) echo llhttp-devel ;;
+    libllhttp-dev*) echo llhttp-devel ;;
     libisal-dev) echo isa-l-devel ;;
     libprotobuf-c-dev) echo protobuf-c-devel ;;
     libseccomp2) echo libseccomp ;;
