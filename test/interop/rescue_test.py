@@ -131,7 +131,8 @@ def test_a_valid_tree_that_lacks_keys(t):
         _, err, rc = t.run([t.bin('cairnctl'), 'get', '/', '--source', directory], ok=False)
         assert rc != 0 and 'cairnutl recover' in err, err
         assert outcome(h, directory, False)[0] == 'right'
-    expect_condition(t.server(name='m1', data_dir=directory).start(), 'revisions_missing')
+    member = t.server(name='m1', data_dir=directory).start()
+    expect_condition(member, 'revisions_missing')
 
 
 def test_an_entry_that_force_new_cluster_has_discarded(t):

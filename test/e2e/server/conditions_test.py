@@ -25,7 +25,7 @@ from tls_server import Certs, TlsServer
 
 
 def test_every_condition_is_tested(t):
-    text = ''.join(path.read_text() for path in (ROOT / 'test/e2e').rglob('*_test.py'))
+    text = ''.join(path.read_text() for path in (ROOT / 'test').rglob('*_test.py'))
     tested = set(re.findall(r"expect_condition\([^,]+, '(\w+)'", text))
     tested |= {options['finding'].split()[0] for _, options in FAULTS.values()} & set(TABLE)  # `make gray-failures` checks these
     assert tested == set(TABLE), tested ^ set(TABLE)
