@@ -15,7 +15,7 @@ jobs:
     container:
       # Debian 12 with git, make and Go. The make target installs everything else.
       image: golang:1.26-bookworm
-      # The arm64 build mounts an overlay of the root file system.
+      # The static programs are built in a chroot.
       options: --privileged --init
     env:
       # The checkout belongs to the runner's user, and the container runs as root.

@@ -49,6 +49,7 @@ void machine_status_encode(const struct machine_status *p, struct buf *out)
                    "\nunapplied %" PRIu64 "\nterm %" PRIu64 "\nindex %" PRIu64 "\n",
                    p->is_marked, p->has_data, at->cluster_id, at->revision, at->unapplied, at->term,
                    at->index);
+        buf_printf(out, "auth-version %" PRIu64 "\n", at->auth_version);
         buf_append_cstr(out, p->has_lost_files ? "lost-files 1\n" : "");
     }
     if (restore_machine_is_reported(&p->machine)) {
@@ -92,6 +93,7 @@ static int field_decode(struct machine_status *p, struct slice key, struct slice
                    {"unapplied", &p->position.unapplied, 53},
                    {"term", &p->position.term, 64},
                    {"index", &p->position.index, 64},
+                   {"auth-version", &p->position.auth_version, 64},
                    {"quota", &p->machine.quota_bytes, 64},
                    {"free", &p->machine.space.free_bytes, 64},
                    {"overhead", &p->machine.space.overhead_bytes, 62},

@@ -26,9 +26,10 @@ struct bootstrap_plan {
 /* How far the data of a machine reaches. cluster_id is 0 if it has none, or cannot read all of it. */
 struct restore_position {
     uint64_t cluster_id;
-    uint64_t revision;    /* of its database */
-    uint64_t unapplied;   /* log entries after that revision */
-    uint64_t term, index; /* of its last log entry; 0 while it runs */
+    uint64_t revision;     /* of its database */
+    uint64_t unapplied;    /* log entries after that revision */
+    uint64_t term, index;  /* of its last log entry; 0 while it runs */
+    uint64_t auth_version; /* backup_auth_version of its database; 0: unknown */
 };
 
 /* The room for a restored member in a data directory. */

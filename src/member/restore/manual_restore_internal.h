@@ -42,6 +42,7 @@ struct manual_restore {
     uint64_t silent_since_ms;  /* since then, it has waited for a silent or empty machine; or 0 */
     char *file;                /* the database to restore, in the staging directory */
     struct backup_point point; /* of `file`; it has a timeline only if it is from the backup */
+    uint64_t auth_version;     /* of `file` */
     struct backup_timeline_info backup_end; /* the newest timeline, when `file` was read */
     struct restore_key_counts keys;         /* of `file` when last counted, or as far as known */
     uint64_t disk_cluster_id;               /* with --from-disk */

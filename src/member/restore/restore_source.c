@@ -9,6 +9,7 @@
 #include <inttypes.h>
 
 #include "backup/datadir/new_cluster.h"
+#include "backup/repository/change_log.h"
 #include "base/error_text.h"
 #include "bolt/whole_file.h"
 #include "rescue/rescue.h"
@@ -383,6 +384,10 @@ static int file_scan(struct manual_restore *m, struct bolt_tx *tx, bool counts_k
     if (err != 0) {
         goto out;
     }
+    err = backup_auth_version_read(tx, &m->auth_version);
+    if (err != 0) {
+        goto out;
+    }
     err = schema_last_revision(tx, &m->point.last_record);
     if (err == 0 && m->options->source != RESTORE_FROM_BACKUP) {
         /* Compaction may have removed the newest records. */
@@ -564,6 +569,14 @@ int manual_running_wal_check(const struct manual_restore *m)
 
 /* ---- after the last write ---- */
 
+/* A change of users or roles does not advance the revision. */
+static bool has_newer_users(const struct manual_restore *m, const struct restore_position *at)
+{
+    uint64_t initial = backup_auth_version(SCHEMA_AUTH_REVISION_FIRST, false);
+    return at->revision >= (uint64_t)m->point.last_record &&
+           at->auth_version > u64_max(m->auth_version, initial);
+}
+
 /* Raft's comparison of two logs applies only within one cluster (Ongaro 2014, 3.6.1). */
 static bool is_disk_newer(const struct manual_restore *m, const struct restore_position *at)
 {
@@ -571,7 +584,7 @@ static bool is_disk_newer(const struct manual_restore *m, const struct restore_p
     if (is_own_disk(m->options) && at->cluster_id == own->cluster_id) {
         return at->term != own->term ? at->term > own->term : at->index > own->index;
     }
-    return at->revision + at->unapplied > (uint64_t)m->point.revision;
+    return at->revision + at->unapplied > (uint64_t)m->point.revision || has_newer_users(m, at);
 }
 
 /* The fence restarts every member, and one that has lost its files has no old data to move aside. */
@@ -603,11 +616,12 @@ static void newer_data_report(struct manual_restore *m)
         } else if (is_disk_newer(m, at)) {
             manual_print(m,
                          "The disk of %s is newer: revision %" PRIu64 " and %" PRIu64
-                         " more log entries (term %" PRIu64 ", index %" PRIu64 "). "
+                         " more log entries (term %" PRIu64 ", index %" PRIu64 ")%s. "
                          "To keep that, answer no, and run `cairnctl restore --cancel`. If the old "
                          "cluster then "
                          "has no quorum, run `cairnctl restore --from-disk` there.",
-                         p->name, at->revision, at->unapplied, at->term, at->index);
+                         p->name, at->revision, at->unapplied, at->term, at->index,
+                         has_newer_users(m, at) ? ", with changed users or roles" : "");
             m->facts.lacks_newest_data = true;
         }
     }

@@ -11,6 +11,7 @@
 
 #include "backup/datadir/offline_member.h"
 #include "backup/datadir/replacement.h"
+#include "backup/repository/change_log.h"
 #include "base/log.h"
 #include "startup/internal.h"
 #include "wal/wal.h"
@@ -56,6 +57,9 @@ void startup_position_read(struct startup *st)
                                                  .unapplied = m.last.index - m.index,
                                                  .term = m.last.term,
                                                  .index = m.last.index};
+        if (backup_auth_version_read(m.lock, &st->position.auth_version) != 0) {
+            st->position.cluster_id = 0;
+        }
     } else if (startup_has_data(st->facts.state)) {
         log_warn("cannot read the data that the restore will replace",
                  LOG_STR("error", buf_cstr(&cause)));

@@ -29,3 +29,14 @@ def test_only_new_segments_are_read_if_that_is_exact(t, is_distrusted):
              if 'Credential=command/' in headers['Authorization'] and '?' not in path and path.endswith('.zst')]
     assert ('must be read again' in out) == (len(reads) > len(set(reads))) == is_distrusted, (out, reads)
     assert [value(c, key) for key in ('k', 'deleted', 'leased')] == ['new', '', '']
+
+
+def test_a_deleted_user_does_not_return_unannounced(t):
+    s3 = TinyS3(t)
+    c = bootstrapped(t, 1, CAIRN_BACKUP_TO=s3.url, CAIRN_BACKUP_INTERVAL='1s', **KEYS)
+    c.ctl('user', 'add', 'former', '--no-password')
+    c.ctl('put', 'k', '1')
+    c.ctl('backup', 'wait')
+    s3.reject = lambda request, _: (503, b'') if request.command == 'PUT' and '/log/' in request.path else None
+    c.ctl('user', 'delete', 'former')
+    assert 'with changed users or roles' in Command(c.members[0], 'restore', '--yes', '--to=latest').wait(1)

@@ -2,12 +2,13 @@
 """Tests `snapshot save` with several endpoints: which one is selected, and what happens if it fails."""
 import pathlib
 import re
+import signal
 import socket
 import subprocess
 import threading
 import time
 
-from cairn_test import free_port
+from cairn_test import HANG_S, environment, free_port, until
 from cluster import Cluster, Member
 
 
@@ -148,3 +149,17 @@ def test_move_leader_past_a_dead_endpoint(t):
     dead = f'http://127.0.0.1:{free_port()}'
     t.run([str(t.bin('etcdctl')), '--command-timeout=1s', '--endpoints', f'{dead},{leader.url}', 'move-leader', target])
     assert c.leader() is other
+
+
+def test_the_partial_file_of_another_save_is_not_published(t):
+    s, part = t.server().start(), t.dir / 'save.db.part'
+    s.process.send_signal(signal.SIGSTOP)
+    run = subprocess.Popen([t.bin('etcdctl'), '--endpoints', s.endpoint, f'--dial-timeout={HANG_S}s', 'snapshot', 'save', 'save.db'],
+                           cwd=t.dir, env=environment(), stderr=subprocess.PIPE, text=True)
+    t.processes.append(run)
+    until('the save begins', part.exists, 15)
+    part.unlink()
+    part.write_text('partial')
+    s.process.send_signal(signal.SIGCONT)
+    assert 'another process has replaced' in run.communicate(timeout=HANG_S)[1]
+    assert run.returncode != 0 and not (t.dir / 'save.db').exists()

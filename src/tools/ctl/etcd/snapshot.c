@@ -212,6 +212,12 @@ static int finish(struct save *s)
     }
     s->file->ops->close(s->file);
     s->file = NULL;
+    struct env_stat st;
+    if (disk->ops->stat(disk, s->part, &st) == 0 && st.size != s->size) {
+        return cli_fail(&c->fail, CLI_RC_INTERRUPTED,
+                        "another process has replaced %s. Save only one snapshot at a time to %s",
+                        s->part, s->path);
+    }
     struct buf size = BUF_INIT;
     gocompat_size(&size, s->size);
     log_info("fetched snapshot", LOG_STR("endpoint", s->endpoint), LOG_STR("size", buf_cstr(&size)),
@@ -221,7 +227,6 @@ static int finish(struct save *s)
     if (disk->ops->rename(disk, s->part, s->path) != 0) {
         struct buf cause = BUF_INIT;
         os_append_errno(&cause);
-        struct env_stat st;
         bool is_dir = disk->ops->stat(disk, s->path, &st) == 0 && st.is_dir;
         int rc =
             cli_fail(&c->fail, CLI_RC_INTERRUPTED, "could not rename %s to %s (rename %s %s: %s)",
