@@ -1,5 +1,5 @@
 # Top-level build definition: compiler flags, external libraries, and the order of layers and modules.
-project('cairn', 'c', version: '0.4.0', license: 'Apache-2.0', meson_version: '>=1.0.0',
+project('cairn', 'c', version: '0.5.0', license: 'Apache-2.0', meson_version: '>=1.0.0',
   default_options: ['c_std=gnu17', 'warning_level=2', 'buildtype=debugoptimized',
     'b_ndebug=false', 'b_pie=true'])
 

@@ -7,7 +7,7 @@
 # `up` never creates a cluster, so lost volumes cannot become an empty cluster unnoticed.
 name: cairn
 
-x-image: &image ${CAIRN_IMAGE:-cairn:0.4.0}
+x-image: &image ${CAIRN_IMAGE:-cairn:0.5.0}
 
 x-member: &member
   image: *image

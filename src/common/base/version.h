@@ -9,7 +9,7 @@
 #ifndef BASE_VERSION_H
 #define BASE_VERSION_H
 
-#define VERSION_CAIRN "0.4.0"
+#define VERSION_CAIRN "0.5.0"
 #define VERSION_ETCD "3.7.1"
 #define VERSION_GIT_SHA "Not provided (Cairn " VERSION_CAIRN ")"
 #define VERSION_GO "none (C17)"
