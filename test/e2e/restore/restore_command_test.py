@@ -218,7 +218,9 @@ def test_unmounted_volumes(t):
     cluster = re.search(r'Cluster (\w+) is running', r.restore('cairnctl restore snapshot.db', ()))[1]
     for name in ('m2', 'm3'):
         r.at(name, f'systemctl stop cairn; rm -r {DATA}; mv {DATA}.volume {DATA}; systemctl start --no-block cairn')
-    until('the old cluster runs', lambda: r.admin('cairnctl --endpoints=https://10.0.0.2:2379 get k', ok=False)[2] == 0)
+    for host in ('10.0.0.2', '10.0.0.3'):
+        until('the old member is stopped', lambda: 'cluster_replaced' in r.admin(f'cairnctl --endpoints=https://{host}:2379 doctor', ok=False)[0])
+        assert r.admin(f'cairnctl --endpoints=https://{host}:2379 get k', ok=False)[2] != 0
     fails(r, 'm2', f'cairnctl rejoin {cluster}', 'Run `cairnctl restore --from-disk` on m1')
     r.restore('cairnctl restore --from-disk')
 
