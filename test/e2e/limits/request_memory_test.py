@@ -14,6 +14,7 @@ from watch_stream import WatchStream
 
 LIMIT_MIB = 128
 VALUE_BYTES = 100_000
+SORTED_BYTES_MAX = 1 << 30  # at about this size, a write loses its response (RESPONSE_WORK_MAX in mvcc/txn.c)
 ALL, FIRST_12_MB = (b'k/', b'k0'), (b'k/', b'k/000120')
 DELETE_ALL = op_delete(*ALL).request_delete_range
 BY_VALUE = {'sort_order': 'DESCEND', 'sort_target': 'VALUE'}
@@ -28,9 +29,10 @@ def nested(ops):
     return ops
 
 
-def cases(revision):
+def cases(revision, keys):
     """Returns (description, method, request, part of the error text or None or STREAMED, revisions added)."""
     every_value = txn([compare(*ALL, target='VALUE')])
+    long_sort = APPLIED if keys * VALUE_BYTES > SORTED_BYTES_MAX else None
     creates, deletes = [op_put(b'n/%d' % i, b'') for i in range(11_000)], tree(op_delete(b'n/', b'n0'), 30, 30)
     return [
         ('value compare in the log', 'Txn', txn(success=[op_txn(every_value)]), None, 0),
@@ -41,7 +43,7 @@ def cases(revision):
         ('ranges and a put', 'Txn', txn(success=[op_range(*FIRST_12_MB)] * 127 + [op_put(b'a', b'')]), STREAMED, 1),
         ('sort by value and a put', 'Txn', txn(success=[op_range(*ALL, **BY_VALUE), op_put(b'a', b'')]), APPLIED, 1),
         ('sort by value', 'Range', op_range(*ALL, **BY_VALUE).request_range, RESPONSE_REJECTED, 0),
-        ('largest value', 'Txn', txn(success=[op_put(b'a', b''), op_range(*ALL, limit=1, **BY_VALUE)]), None, 1),
+        ('largest value', 'Txn', txn(success=[op_put(b'a', b''), op_range(*ALL, limit=1, **BY_VALUE)]), long_sort, 1),
         ('ignore_value', 'Txn', txn(success=nested([op_put(b'k/%06d' % i, b'', ignore_value=True) for i in range(1500)])), WRITE_REJECTED, 0),
         ('create and delete', 'Txn', txn(success=nested(creates) + deletes), 'duplicate key', 0),
         ('from-key delete and put', 'Txn', txn(success=[op_delete(b'z', b'\0'), op_put(b'z', b'')]), 'duplicate key', 0),
@@ -121,7 +123,7 @@ def test_requests_stay_below_the_memory_limit(t, size, keys):
     revision = 1 + keys // 10
     check('load', c, revision)
     few, every = watch(port, *FIRST_12_MB, prev_kv=True), watch(port, *ALL, prev_kv=True)
-    for description, method, request, error, added in cases(revision):
+    for description, method, request, error, added in cases(revision, keys):
         if error == STREAMED:
             receive(port, KV + method, request, (LIMIT_MIB + 10) << 20)
         else:
