@@ -33,4 +33,4 @@ unshare --mount --propagation private sh -euc '
         mount --bind "$directory" "$root$directory"
     done
     exec chroot "$root" env -C "$PWD" -u TMPDIR PATH=/usr/sbin:/usr/bin "$@"' sh \
-    sh -euc 'tools/setup/deps.sh static $0; exec "$@"' "$arch" "tools/release/$script" "$out" ${3:+"$3"}
+    sh -euc 'tools/setup/deps.sh static $0; exec "$@"' "${arch:-build}" "tools/release/$script" "$out" ${3:+"$3"}

@@ -2,16 +2,16 @@
 # Installs the missing packages that a make target needs, on Debian, Ubuntu or Fedora. If all are installed, it prints
 # nothing and needs no privileges.
 # usage: tools/setup/deps.sh GROUP...
-#        (build unit chaos cluster clients test test-rest nightly release-check check bench fuzz deb dist static cov docs arm64 push containers)
+#        (toolchain build unit chaos cluster clients test test-rest nightly release-check check bench fuzz deb dist static cov docs arm64 push containers)
 set -eu
 
 # Prints Debian's names. Of A|B, one is enough, and the first available one is installed.
 packages() {
     case "$1" in
+    toolchain) echo "gcc meson ninja-build pkgconf libc6-dev protobuf-c-compiler protobuf-compiler" ;;
     build)
-        echo "gcc meson ninja-build pkgconf libc6-dev libuv1-dev libssl-dev libprotobuf-c-dev protobuf-c-compiler" \
-            "protobuf-compiler libyaml-dev libisal-dev libcrypt-dev zlib1g-dev libzstd-dev libwslay-dev" \
-            "libllhttp-dev|libhttp-parser-dev"
+        echo "$(packages toolchain) libuv1-dev libssl-dev libprotobuf-c-dev libyaml-dev libisal-dev libcrypt-dev zlib1g-dev" \
+            "libzstd-dev libwslay-dev libllhttp-dev|libhttp-parser-dev"
         ;;
     unit) echo "$(packages build) libcmocka-dev libnghttp2-dev" ;;
     chaos) echo "gcc libc6-dev iproute2 nftables strace e2fsprogs mount openssl util-linux" ;;
@@ -38,8 +38,9 @@ packages() {
             "libzstd-dev:arm64 libllhttp-dev:arm64"
         ;;
     dist) echo debootstrap debian-archive-keyring util-linux mount ;;
-    # Inside the root of tools/release/in_root.sh. cmake builds wslay, and the image has the public CAs.
-    static) echo "$(packages build) git cmake g++ make ca-certificates" ;;
+    # Inside the root of tools/release/in_root.sh, with the libraries of either build or arm64: their llhttp packages conflict.
+    # cmake builds wslay, and the image has the public CAs.
+    static) echo "$(packages toolchain) git cmake g++ make ca-certificates" ;;
     deb) echo "dpkg-dev debhelper" ;;
     cov) echo gcovr ;;
     docs) echo "python3 python3-venv" ;;
