@@ -249,9 +249,12 @@ def test_disasters(t):
     r.sh(*blocks('After a refused rollback'))
 
     r.sh('kubectl exec cairn-0 -- cairnctl backup wait')
-    before = r.members()
+    old_pods = {pod['metadata']['uid'] for pod in r.k.get(f'pods {MEMBER_PODS}')['items']}
     r.lose_volumes(0, 1, 2)
-    r.node.until('a new cluster', lambda: (found := r.members()) and not set(found.values()) & set(before.values()))
+    r.node.until('new pods', lambda: not old_pods & {pod['metadata']['uid'] for pod in r.k.get(f'pods {MEMBER_PODS}')['items']})
+    for i in range(3):
+        r.wait_for_log(f'cairn-{i}', 'cairnctl restore --to latest')
+    r.restore(blocks('Recover')[3])
     r.check('all volumes lost', 3, has_load=False)
 
 
