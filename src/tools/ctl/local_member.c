@@ -222,6 +222,19 @@ static void paths_translate(struct ctl *c, struct local_member *m, const struct 
     }
 }
 
+static int references_reject(struct ctl *c, const struct local_member *m)
+{
+    for (size_t i = 0; i < m->unit.variables.count; i++) {
+        if (strstr(m->unit.variables.items[i], "$(") != NULL) {
+            return cli_fail(&c->fail, CLI_RC_ERROR,
+                            "%s has a setting with $(NAME), which only the kubelet can expand. "
+                            "Write its value there, or see docs/how-to/etcd-commands.md",
+                            m->origin);
+        }
+    }
+    return 0;
+}
+
 static int pod_load(struct ctl *c, struct local_member *m)
 {
     const struct yaml_value *pod = &NO_VALUE;
@@ -251,7 +264,7 @@ static int pod_load(struct ctl *c, struct local_member *m)
                         "%s has no container `etcd` with flags such as kubeadm writes", m->origin);
     }
     paths_translate(c, m, pod, container);
-    return 0;
+    return references_reject(c, m);
 }
 
 static int unit_load(struct ctl *c, struct service_unit *u)

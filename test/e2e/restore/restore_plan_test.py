@@ -62,7 +62,7 @@ def test_finding_the_member(t):
     m1.sh('cairnctl put a 1; cairnctl snapshot save s.db')
     paste(plan(m1, 's.db')[0], c.machines)
     assert c.wait()[1] > 10 ** 9
-    name = "$(touch /hacked) '\x1b"
+    name = "`touch /hacked` $HOME '\x1b"
     pod = {'spec': {'volumes': [{'name': 'data', 'hostPath': {'path': '/mnt/etcd'}}], 'containers': [
         {'name': 'etcd', 'volumeMounts': [{'name': 'data', 'mountPath': '/data'}],
          'command': ['etcd', f'--name={name}', '--data-dir=/data/x', '--unknown-flag', '--advertise-client-urls=http://127.0.0.1:1']}]}}
@@ -70,6 +70,9 @@ def test_finding_the_member(t):
     fails(m1, 'cairnctl get a', f'several members: etcd.service, {manifest}')
     m1.sh('systemctl stop etcd')
     assert m1.sh('eval "$(cairnctl restore --show-member)"; echo "$NAME" $DATA_DIR; [ ! -e /hacked ]')[0] == f'{name} /mnt/etcd/x\n'
+    m1.sh(f"sed -i 's|/data/x|/data/$(NODE)|' {manifest}")
+    for command in 'get a --command-timeout=100ms', 'restore s.db':
+        fails(m1, f'cairnctl {command}', 'only the kubelet can expand')
     m1.sh(f'chown nobody {manifest}')
     for command in 'get a --command-timeout=100ms', 'restore s.db':
         fails(m1, f'cairnctl {command}', 'a user other than root can change')
