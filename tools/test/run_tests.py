@@ -52,7 +52,7 @@ SLOWEST = [*(f'test/interop/{name}_test.py' for name in ('side_by_side', 'cluste
            *(f'test/e2e/{name}_test.py' for name in (
                'pages/recovery_docs', 'restore/restore_guard', 'members/bootstrap', 'storage/page_repair', 'members/self_replace',
                'pages/operations', 'backup/backup_observed', 'standby/standby', 'server/systemd', 'protocol/single_member',
-               'restore/restore_command', 'security/tls'))]
+               'restore/restore_command', 'security/tls', 'server/conditions'))]
 # The first suites leave CPU time unused. The second run beside them at a low priority.
 WAITING, COMPUTING = ['e2e-basic', 'e2e', 'etcd'], ['unit', 'seeds', 'sim', 'crash', 'check', 'fuzz-smoke']
 SLOWDOWN = 10  # multiplies timeouts beside the end-to-end tests
