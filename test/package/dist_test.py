@@ -15,6 +15,8 @@ import subprocess
 import tarfile
 import time
 
+import pytest
+
 from cairn_test import HANG_S, PROXY_ENV, ROOT, Skip, environment, free_port
 from cluster import Cluster
 from image_files import image_files
@@ -22,6 +24,10 @@ from overlay_root import Root
 
 BUILD_S = HANG_S * 15
 PROGRAMS = ('cairn', 'cairnctl', 'cairnutl')
+OPENSSL_MODULES = {
+    'provider': 'providers = list\n[list]\ndefault = on\nlegacy = on\n[on]\nactivate = 1\n',
+    'engine': 'engines = list\n[list]\nafalg = loaded\n[loaded]\ninit = 0\n',
+}
 built_programs = {}  # the static programs built in this run, by name
 
 
@@ -176,10 +182,15 @@ readelf -h cairn | grep AArch64 && ! readelf -lW cairn | grep INTERP || exit 1
     assert 'linux/arm64' in output and 'a\nb\n' in output, output
 
 
+def built_in_place(t):
+    """Builds the release incrementally in this tree. Returns the directory of the programs."""
+    archive = t.run([ROOT / 'tools/release/in_root.sh', 'dist.sh', t.dir / 'dist'], env=PROXY_ENV, timeout=BUILD_S)[0].split()[-1]
+    return pathlib.Path(archive.removesuffix('.tar.gz'))
+
+
 def test_maintained_libraries(t):
     """Go's client, which is also that of etcd and Kubernetes, negotiates the post-quantum key exchange."""
-    archive = t.run([ROOT / 'tools/release/in_root.sh', 'dist.sh', t.dir / 'dist'], env=PROXY_ENV, timeout=BUILD_S)[0].split()[-1]
-    tree = pathlib.Path(archive.removesuffix('.tar.gz'))
+    tree = built_in_place(t)
     versions = {c['name']: c['version'] for c in json.loads((tree / 'sbom.cdx.json').read_text())['components']}
     assert [int(n) for n in versions['openssl'].split('.')[:2]] >= [3, 5] and 'http-parser' not in versions, versions
     assert 'node-undici' in versions, versions  # Debian's source package of llhttp
@@ -187,3 +198,15 @@ def test_maintained_libraries(t):
     out = t.run(['go', 'run', ROOT / 'test/package/handshake.go', c.certs, c.members[0].url], env={'CGO_ENABLED': '0'})[0]
     print(versions, out)
     assert out.split() == ['200', 'X25519MLKEM768']
+
+
+@pytest.mark.parametrize('module', OPENSSL_MODULES)
+def test_openssl_modules_of_the_host_are_not_loaded(t, monkeypatch, module):
+    """They are shared libraries, which crash a static program."""
+    tree = built_in_place(t)
+    c = Cluster(t, size=1, is_tls=True, binary=str(tree / 'cairn'))
+    (t.dir / 'openssl.cnf').write_text(f'openssl_conf = init\n[init]\n{OPENSSL_MODULES[module]}')
+    monkeypatch.setenv('OPENSSL_CONF', str(t.dir / 'openssl.cnf'))
+    c.start()
+    t.run([tree / 'cairnctl', *c.flags(), 'snapshot', 'save', 'snapshot.db'])
+    t.run([tree / 'cairnutl', 'snapshot', 'restore', 'snapshot.db', '--data-dir=restored'])

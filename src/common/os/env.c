@@ -5,6 +5,7 @@
 #include <errno.h>
 #ifdef CAIRN_STATIC
 #include <nss.h>
+#include <openssl/crypto.h>
 #endif
 #include <signal.h>
 #include <stdlib.h>
@@ -61,6 +62,17 @@ static const struct env_rand_ops rand_ops = {rand_fill};
 
 /* ---- lifecycle ---- */
 
+#ifdef CAIRN_STATIC
+/* The host's nsswitch.conf and openssl.cnf can name shared libraries. Those are built for the
+ * host's glibc, and crash a static program. This runs before main, because OpenSSL reads its
+ * configuration on first use. */
+__attribute__((constructor)) static void host_modules_disable(void)
+{
+    (void)__nss_configure_lookup("hosts", "files dns");
+    ensure(OPENSSL_init_crypto(OPENSSL_INIT_NO_LOAD_CONFIG, NULL) == 1);
+}
+#endif
+
 static void on_stop_async(uv_async_t *async)
 {
     uv_stop(async->loop);
@@ -93,11 +105,6 @@ int os_env_create(const struct os_options *opts, struct env **out)
 {
     static const struct os_options defaults;
     opts = opts == NULL ? &defaults : opts;
-#ifdef CAIRN_STATIC
-    /* Other NSS modules are shared libraries built for the host's glibc, which a static binary
-     * cannot safely load. */
-    (void)__nss_configure_lookup("hosts", "files dns");
-#endif
     struct os_env *e = mem_zalloc(sizeof(*e));
     e->exec.done_fd = -1;
     int rc = uv_loop_init(&e->loop);
