@@ -150,7 +150,7 @@ int os_read_password(const char *prompt, struct buf *out, size_t max)
 static size_t strings_count(const char *const *strings)
 {
     size_t n = 0;
-    while (strings != NULL && strings[n] != NULL) {
+    while (strings[n] != NULL) {
         n++;
     }
     return n;
@@ -166,7 +166,8 @@ static bool has_same_name(const char *a, const char *b)
  * strings. */
 static char **environ_with(const char *const extra[])
 {
-    size_t base = strings_count((const char *const *)environ), more = strings_count(extra), n = 0;
+    size_t base = environ == NULL ? 0 : strings_count((const char *const *)environ);
+    size_t more = extra == NULL ? 0 : strings_count(extra), n = 0;
     char **out = mem_alloc_array(base + more + 1, sizeof(char *));
     for (size_t i = 0; i < base; i++) {
         bool is_replaced = false;

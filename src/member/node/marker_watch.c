@@ -69,13 +69,17 @@ static void poll_done(struct env_job *job)
     exec->ops->timer_start(exec, &w->timer, NODE_MARKER_POLL_MS);
 }
 
-static void on_timer(struct env_timer *timer)
+static void poll_start(struct node *n)
 {
-    struct node *n = container_of(timer, struct node, marker_watch.timer);
     struct env_exec *exec = n->config.env->exec;
     ensure(!n->marker_watch.is_busy && n->stage < NODE_DRAINING);
     n->marker_watch.is_busy = true;
     exec->ops->submit(exec, ENV_THREAD_WORKER, &n->marker_watch.job);
+}
+
+static void on_timer(struct env_timer *timer)
+{
+    poll_start(container_of(timer, struct node, marker_watch.timer));
 }
 
 void node_marker_watch_start(struct node *n)
@@ -86,7 +90,7 @@ void node_marker_watch_start(struct node *n)
                                             .known_id = id,
                                             .found_id = id};
     if (n->config.has_join_list) {
-        on_timer(&n->marker_watch.timer);
+        poll_start(n);
     }
 }
 

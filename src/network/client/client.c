@@ -213,6 +213,7 @@ struct client_endpoint_state client_endpoint_at(const struct client *c, size_t i
     ensure(i < c->link_count);
     const struct link *l = &c->links[i];
     bool is_up = l->state == LINK_UP;
+    ensure(!is_up || l->current != NULL);
     return (struct client_endpoint_state){
         .addr = l->endpoint.addr,
         .failure = l->failure.len == 0 ? "" : (const char *)l->failure.data,
