@@ -34,6 +34,7 @@ struct model_state {
     uint64_t users; /* hash of all user names */
     /* actual time, without clock skew; the state ends when the next one begins */
     int64_t begin_ms;
+    int64_t skew_ms;    /* of both clocks when the state began */
     size_t parent;      /* index of the preceding state; its own index after an empty start */
     uint64_t timelines; /* bit n: uploaded to timeline n */
 };

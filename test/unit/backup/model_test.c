@@ -167,16 +167,36 @@ static bool had_users(const struct model_world *w, uint64_t users, int64_t from_
     return false;
 }
 
+static bool is_unmarked(const struct model_world *w, int64_t time_s)
+{
+    for (size_t i = 0; i < w->unmarked_count; i++) {
+        if (time_s >= w->unmarked[i].begin_s && time_s <= w->unmarked[i].end_s) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Returns the actual time at which state `i` must have been current. If the marks of the requested
+ * time were lost, those of a clock that was ahead can be the only ones, and the result is early.
+ * Source: docs/reference/backup-format.md, "Wrong clocks". */
+static int64_t expected_ms(const struct trial *t, size_t i)
+{
+    int64_t at_ms = t->target.at * 1000, skew_ms = t->w->states[i].skew_ms;
+    bool may_be_early = skew_ms > 0 && is_unmarked(t->w, t->target.at);
+    return may_be_early && !overlaps(t->w, i, at_ms - 3000, at_ms) ? at_ms - skew_ms : at_ms;
+}
+
 /* Guarantees 1 and 3: the timeline had this state, at the requested time. */
 static void result_check(struct trial *t)
 {
     const struct model_world *w = t->w;
-    int64_t at_ms = t->target.at * 1000;
     bool is_timed = t->target.kind == BACKUP_TO_TIME;
     bool has_keys = false;
     bool has_users = false;
     for (size_t i = 0; i < w->state_count; i++) {
         const struct model_state *s = &w->states[i];
+        int64_t at_ms = expected_ms(t, i);
         if (s->revision == t->got.revision && s->keys == t->got.keys &&
             (s->timelines >> t->timeline & 1) != 0 &&
             (!is_timed || overlaps(w, i, at_ms - 3000, at_ms))) {
@@ -218,12 +238,7 @@ static void latest_check(struct trial *t)
 
 static bool is_marked(const struct model_world *w, int64_t time_s)
 {
-    for (size_t i = 0; i < w->unmarked_count; i++) {
-        if (time_s >= w->unmarked[i].begin_s && time_s <= w->unmarked[i].end_s) {
-            return false;
-        }
-    }
-    return !w->had_skew;
+    return !is_unmarked(w, time_s) && !w->had_skew;
 }
 
 /* Returns the state at the target time if the repository must have time marks for it, else NULL. */

@@ -74,7 +74,8 @@ static void state_add(struct model_world *w, size_t parent, uint64_t users)
     struct buf dump = BUF_INIT;
     assert_true(w->state_count < MODEL_STATES_MAX);
     struct model_state *s = &w->states[w->state_count++];
-    *s = (struct model_state){.users = users, .begin_ms = model_now_ms(w), .parent = parent};
+    *s = (struct model_state){
+        .users = users, .begin_ms = model_now_ms(w), .skew_ms = w->skew_ms, .parent = parent};
     assert_int_equal(mf_dump(&w->member, &dump, &s->revision), 0);
     s->keys = fnv1a64(dump.data, dump.len);
     buf_deinit(&dump);
