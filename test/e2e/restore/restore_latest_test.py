@@ -14,7 +14,8 @@ def test_only_new_segments_are_read_if_that_is_exact(t, is_distrusted):
     m1, m2, m3 = c.members
     c.ctl('put', 'deleted', '1')
     c.ctl('backup', 'wait')
-    restore = Command(m1, 'restore', '--yes', '--to=latest', '--drop-leases', AWS_ACCESS_KEY_ID='command')
+    # m2 can stop with a log entry that it has not applied, which the command would ask about. The last line checks the data.
+    restore = Command(m1, 'restore', '--yes', '--allow-older', '--to=latest', '--drop-leases', AWS_ACCESS_KEY_ID='command')
     restore.expect(REJOIN)
     until('the old cluster takes a write', lambda: m2.ctl('put', 'k', 'new', ok=False)[2] == 0)
     m2.ctl('del', 'deleted')
