@@ -164,7 +164,7 @@ func injectDivergence(f *fault) error {
 	time.Sleep(quietTime)
 	f.detail = "uploader " + c.uploader().name
 	resume()
-	return resync(m)
+	return c.resync(m)
 }
 
 func (c *cluster) memberWithLowestID() (lowest *member, err error) {
@@ -233,20 +233,26 @@ func (w *workload) compactPastBackup(via *member) error {
 	})
 }
 
+// reportsDivergence asks doctor, because a diverged member closes the connections of etcd's client.
+func (c *cluster) reportsDivergence(m *member) bool {
+	output, _ := c.cairnctl(m, scanTimeout, "doctor", "-w", "json") // any finding makes it fail
+	return strings.Contains(output, `"data_diverged"`)
+}
+
 // resync restarts a member after it has detected its divergence, and returns when it serves the correct value.
-func resync(m *member) error {
+func (c *cluster) resync(m *member) error {
 	var restarted time.Time
 	return retry(3*hangTimeout, func() error { // for the last compaction, a pass of the check and the resync
 		ctx, cancel := context.WithTimeout(context.Background(), adminTimeout)
 		defer cancel()
-		// Get would retry the error below until its deadline.
+		// Get would retry a closed connection until its deadline.
 		response, err := pb.NewKVClient(m.admin.ActiveConnection()).Range(ctx, &pb.RangeRequest{Key: []byte(forgedKey), Serializable: true})
 		switch {
 		case err == nil && len(response.Kvs) == 1 && string(response.Kvs[0].Value) == forgedValue:
 			return nil
 		case err == nil:
 			return fmt.Errorf("%s does not detect its divergence", m.name)
-		case strings.Contains(err.Error(), "differs from the majority") && time.Since(restarted) > resyncTime:
+		case time.Since(restarted) > resyncTime && c.reportsDivergence(m):
 			kill(m)
 			restarted = time.Now()
 		}
