@@ -48,7 +48,7 @@ BASIC = [f'test/e2e/{name}_test.py' for name in (
 DEBIAN_TESTING = 'test/package/debian_testing_test.py'
 # These files take longest, mostly waiting. They start first, so that the others run in the meantime.
 SLOWEST = [*(f'test/interop/{name}_test.py' for name in ('side_by_side', 'cluster_side_by_side', 'mixed', 'diff_fuzz', 'diff_watch',
-                                                         'standby_etcd')),
+                                                         'standby_etcd', 'standby_source', 'pinned_tools')),
            *(f'test/e2e/{name}_test.py' for name in (
                'pages/recovery_docs', 'restore/restore_guard', 'members/bootstrap', 'storage/page_repair', 'members/self_replace',
                'pages/operations', 'backup/backup_observed', 'standby/standby', 'server/systemd', 'protocol/single_member',
