@@ -102,15 +102,15 @@ bool manual_is_marked(const struct manual_restore *m, const struct startup_peer 
 
 /* ---- this machine ---- */
 
+/* A starting server removes the empty data directory that it has probed, hence ERR_NOT_FOUND. */
 static int lock_take(struct manual_restore *m)
 {
     struct startup *st = m->st;
-    int err;
-    for (int n = 1; (err = restore_markers_lock(&st->staging, &m->lock, st->error)) == ERR_LOCKED &&
-                    n < LOCK_TRIES;
-         n++) {
+    int err = restore_markers_lock(&st->staging, &m->lock, st->error);
+    for (int n = 1; n < LOCK_TRIES && (err == ERR_LOCKED || err == ERR_NOT_FOUND); n++) {
         buf_clear(st->error);
         startup_pause(st, MANUAL_POLL_MS);
+        err = restore_markers_lock(&st->staging, &m->lock, st->error);
     }
     return err;
 }

@@ -11,6 +11,7 @@ enum {
     FIRST_CALL_MS = 15000, /* timeout of a listing: a network file system may hang */
     /* time for a cluster that has just elected its first leader to start serving */
     PUBLISH_MS = 3000,
+    PROBE_TRIES = 10,
     DIR_MODE = 0700,
     FILE_MODE = 0600,
 };
@@ -146,22 +147,32 @@ bool startup_repository_refresh(struct startup *st, bool is_urgent)
 
 /* ---- the first look at a machine without data ---- */
 
-/* A mount point without its volume is often not writable. Its member may still have data. */
+static int probe_write(struct env_disk *disk, const char *dir, const char *path)
+{
+    int err = env_mkdir_all(disk, dir, DIR_MODE);
+    if (err != 0) {
+        return err;
+    }
+    err = env_write_file(disk, path, SLICE_LIT("\n"), FILE_MODE);
+    if (err != 0) {
+        return err;
+    }
+    return disk->ops->unlink(disk, path);
+}
+
+/* A mount point without its volume is often not writable. Its member may still have data.
+ *
+ * The server and `cairnctl restore` can probe at the same time, and remove each other's file or
+ * directory. A lock cannot prevent that, because its file would need the directory too. */
 static int writable_check(struct startup *st, const char *dir)
 {
     struct env_disk *disk = st->staging.disk;
     char *path = env_path_join(dir, ".touch");
     bool existed = env_exists(disk, dir);
-    int err = env_mkdir_all(disk, dir, DIR_MODE);
-    if (err != 0) {
-        goto out;
+    int err = probe_write(disk, dir, path);
+    for (int n = 1; n < PROBE_TRIES && (err == ERR_NOT_FOUND || err == ERR_EXISTS); n++) {
+        err = probe_write(disk, dir, path);
     }
-    err = env_write_file(disk, path, SLICE_LIT("\n"), FILE_MODE);
-    if (err != 0) {
-        goto out;
-    }
-    err = disk->ops->unlink(disk, path);
-out:
     if (err != 0) {
         buf_printf(st->error, "cannot write to the directory %s: ", dir);
         env_disk_error(disk, st->error);

@@ -306,3 +306,22 @@ def test_a_disk_fills_after_the_fence(t):
     m3.wait_for_log('cannot write')
     os.unlink(filler)
     assert 'with the voters m1, m2, m3' in run.wait()
+
+
+@pytest.mark.parametrize('call', ['fsync', 'rename'])
+def test_the_command_runs_while_its_server_starts(t, call):
+    """Both probe the data directory. The server is paused inside its probe, after this system call."""
+    c = bootstrapped(t, 1)
+    m, trace = c.members[0].wipe(), t.dir / 'trace'
+    command = m.command
+    m.command = lambda: ['strace', '-Df', '-o', trace, '-P', m.data_dir / '.touch.tmp',
+                         f'--inject=/^{call}:signal=SIGSTOP:when=1', *command()]
+    m.start()
+    until('the pause', lambda: trace.exists() and 'stopped by SIGSTOP' in trace.read_text(), details=m.log)
+    restore = Command(m, 'restore', '--yes', 'snapshot.db')
+    until('the probe of the command', (m.data_dir / 'restore.lock').exists, details=restore.details)
+    m.process.send_signal(signal.SIGCONT)
+    until('the restore', lambda: restore.process.poll() is not None or not m.is_running(), details=restore.details)
+    assert m.is_running(), m.log()[-1000:]
+    restore.wait()
+    assert value(c) == 'old'
