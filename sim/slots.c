@@ -190,7 +190,8 @@ struct driver_config slot_driver_config(const struct run_slot *s)
         .max_wals = o->files_max,
         .batch_interval_ms = o->batch_interval_ms,
         .batch_ops = o->batch_ops,
-        .space_memory_ms = SPACE_MEMORY_MS,
+        /* An idle member samples its usage once per batch interval, and needs two samples. */
+        .space_memory_ms = u64_max(SPACE_MEMORY_MS, 2 * o->batch_interval_ms),
         .scrub_ms = SLOT_SCRUB_MS,
         .freelist_scan_bytes = 32768, /* small, so that pages are freed between two steps */
         .space_spare_bytes = SPACE_SPARE_BYTES,
