@@ -29,6 +29,7 @@
 #include "autopilot/autopilot.h"
 #include "base/limits.h"
 #include "base/log.h"
+#include "core/components.h"
 #include "sim/world/disk.h"
 
 enum {
@@ -401,17 +402,20 @@ static bool is_complete(const struct join_run *r)
     return true;
 }
 
-static bool is_complete_and_applied(const struct join_run *r)
+/* A power cut can undo a promotion that is applied but not saved, until a leader reports its commit
+ * again. Source: docs/internals/join.md, "Deliberate limits". */
+static bool is_complete_and_saved(const struct join_run *r)
 {
-    bool is_applied = is_complete(r), has_leader = false;
-    for (size_t i = 0; is_applied && i < r->listed_count; i++) {
-        struct core_log_positions log =
-            core_log_positions(sim_process_core(r->machines[i].process));
-        is_applied = log.applied == log.last &&
-                     log.applied == core_applied_index(sim_process_core(r->machines[0].process));
+    bool is_saved = is_complete(r), has_leader = false;
+    for (size_t i = 0; is_saved && i < r->listed_count; i++) {
+        struct core *core = sim_process_core(r->machines[i].process);
+        const struct backend *db = core_backend(core);
+        struct core_log_positions log = core_log_positions(core);
+        is_saved = log.applied == log.last && !backend_is_dirty(db) && !backend_is_busy(db) &&
+                   log.applied == core_applied_index(sim_process_core(r->machines[0].process));
         has_leader = has_leader || is_leader(&r->machines[i]);
     }
-    return is_applied && has_leader;
+    return is_saved && has_leader;
 }
 
 /* Liveness: without faults, every machine becomes a voter, even while the duplicate runs. */
@@ -420,7 +424,7 @@ static void settle(struct join_run *r)
     join_trace("phase: settle");
     bool is_settled = run_until(r, is_complete, SETTLE_MS);
     r->write_ms = r->request_ms = UINT64_MAX;
-    if (!is_settled || !run_until(r, is_complete_and_applied, SETTLE_MS)) {
+    if (!is_settled || !run_until(r, is_complete_and_saved, SETTLE_MS)) {
         join_fail("liveness: not every machine is a current voter %d s after the last fault",
                   SETTLE_MS / 1000);
     }
