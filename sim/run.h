@@ -566,6 +566,8 @@ void backup_checker_fetch_close(struct backup_fetch *f);
 /* Fails the run unless the backup has the current revision and a small lag within `ms`. `when` is
  * appended to the failure message. */
 void backup_expect_up_to_date(struct run *r, uint64_t ms, const char *when);
+/* Fails the run unless the uploader's status soon has the finding `timeline-conflict`. */
+void backup_expect_timeline_conflict(struct run *r);
 /* Injects backup faults, one at a time, into an otherwise healthy cluster. */
 void backup_faults_run(struct run *r);
 

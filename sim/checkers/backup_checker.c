@@ -9,7 +9,8 @@
  * - B3: a repository outage blocks nothing. The liveness deadlines are the same as in other runs.
  * - B7: the latest point can be restored, regardless of clock faults.
  * - B8: whichever members uploaded, even two at once, the repository has one history, complete base
- *   backups, and the data of a majority of the members.
+ *   backups, and the data of a majority of the members. The one exception is a first timeline
+ *   whose ID no peer has learned. The cluster must report that conflict.
  *
  * B2 and the rest of B3 and B7 are in backup_faults.c.
  */
@@ -24,6 +25,8 @@
 #define FILE_NAME "point"
 
 enum { KEYS_MAX = 512, POINTS = 6, REVISIONS = 5000, BASE_BACKUPS = 6 };
+/* Peers poll the uploader's timeline ID every 2 s, and the repository's times are rounded. */
+enum { TIMELINE_LEARNED_S = 3 };
 
 void backup_checker_open(struct run *r)
 {
@@ -217,6 +220,15 @@ static bool is_in_lineage(const struct backup_timeline_info *timelines, size_t c
     return false;
 }
 
+/* Returns true if the first uploader stopped before its peers could learn the ID of its timeline,
+ * so that the next one started an unrelated timeline (docs/reference/backup-format.md). */
+static bool is_first_timeline_orphaned(const struct backup_timeline_info *timelines, size_t count)
+{
+    return count > 1 && timelines[0].origin.parent.number == 0 &&
+           timelines[1].origin.parent.number == 0 && timelines[0].revision > 0 &&
+           timelines[0].time_s - timelines[0].origin.time_s <= TIMELINE_LEARNED_S;
+}
+
 /* Returns the end of this cluster's timeline. The repository may also hold unrelated clusters. */
 static struct backup_timeline_info own_timeline_end(struct checker *e)
 {
@@ -231,6 +243,11 @@ static struct backup_timeline_info own_timeline_end(struct checker *e)
         if (is_in_lineage(ends, count, i, cluster_id)) {
             lineage[own_count++] = ends[i];
         }
+    }
+    /* The administrator follows the advice of `doctor`, and removes the orphaned timeline. */
+    if (is_first_timeline_orphaned(lineage, own_count)) {
+        backup_expect_timeline_conflict(r);
+        memmove(lineage, lineage + 1, --own_count * sizeof(*lineage));
     }
     /* A new timeline starts where a compaction has removed the proof that the head belongs to this
      * cluster. It is a child of the old one or, right after a restore, its sibling. */

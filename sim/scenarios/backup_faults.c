@@ -274,6 +274,26 @@ static void concurrent_uploaders(struct run *r)
     backup_expect_up_to_date(r, CATCH_UP_MS, "after concurrent uploads");
 }
 
+static bool reports_timeline_conflict(struct run *r)
+{
+    const struct run_slot *s = uploader(r);
+    if (s == NULL) {
+        return false;
+    }
+    struct backup_agent_status *a = mem_alloc(sizeof(*a));
+    bool is_reported = backup_agent_evaluate(backup_of(s), a) &&
+                       backup_status_has_finding(&a->status, BACKUP_CAUSE_TIMELINE_CONFLICT);
+    mem_free(a);
+    return is_reported;
+}
+
+void backup_expect_timeline_conflict(struct run *r)
+{
+    if (!r->is_failed && !run_until(r, reports_timeline_conflict, CATCH_UP_MS)) {
+        run_fail(r, "B8: the cluster does not report that its first timeline is unrelated");
+    }
+}
+
 /* ---- entry point ---- */
 
 void backup_faults_run(struct run *r)
