@@ -4,7 +4,8 @@
  * repository can forge.
  *
  * An input that starts with 0xff is a list of edits (16-bit position, byte) to a valid object. A
- * correct checksum is appended, because otherwise no input would reach the parser.
+ * correct checksum is appended, because otherwise no input would reach the parser. The object
+ * has an RSA and an EC recipient, and the input's length chooses the key.
  */
 #include <openssl/pem.h>
 
@@ -17,24 +18,28 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 enum { CHANGE_BYTES = 3, CHECKSUM_BYTES = 2 + SHA256_BYTES };
 
-static struct cms_key *key;
+static struct cms_key *keys[2];
 static struct rcbuf *good;
 
 static void set_up(void)
 {
     struct certs_env env;
-    struct cert cert;
+    struct cert ec, rsa;
     struct cms_recipients *recipients;
     struct buf error = BUF_INIT;
     certs_env_make(&env);
-    cert_make(&cert, &(struct certs_spec){.cn = "safe"}, NULL);
-    certs_env_put(&env, "safe", &cert, NULL);
+    cert_make(&ec, &(struct certs_spec){.cn = "ec"}, NULL);
+    cert_make(&rsa, &(struct certs_spec){.cn = "rsa", .is_rsa = true}, NULL);
+    certs_env_put(&env, "ec", &ec, NULL);
+    certs_env_put(&env, "rsa", &rsa, NULL);
     good = rcbuf_from(SLICE_LIT("what was written"));
-    ensure(cms_recipients_load(&env.fs->disk, "safe.crt", &recipients, &error) == 0);
-    ensure(cms_key_load(&env.fs->disk, "safe.key", &key, &error) == 0);
+    ensure(cms_recipients_load(&env.fs->disk, "ec.crt,rsa.crt", &recipients, &error) == 0);
+    ensure(cms_key_load(&env.fs->disk, "ec.key", &keys[0], &error) == 0);
+    ensure(cms_key_load(&env.fs->disk, "rsa.key", &keys[1], &error) == 0);
     ensure(cms_encrypt(recipients, &good) == 0);
     cms_recipients_free(recipients);
-    cert_free(&cert);
+    cert_free(&ec);
+    cert_free(&rsa);
     certs_env_free(&env);
 }
 
@@ -55,7 +60,7 @@ static struct rcbuf *with_checksum(struct slice in)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct buf error = BUF_INIT;
-    if (key == NULL) {
+    if (good == NULL) {
         set_up();
     }
     bool is_change = size > 0 && data[0] == 0xff;
@@ -66,7 +71,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     struct rcbuf *object = with_checksum(rcbuf_slice(bare));
     rcbuf_unref(bare);
-    int err = cms_decrypt(key, &object, &error);
+    int err = cms_decrypt(keys[size % ARRAY_LEN(keys)], &object, &error);
     ensure((err == 0) == (error.len == 0));
     rcbuf_unref(object);
     buf_deinit(&error);

@@ -227,6 +227,44 @@ static void unsupported_cipher_is_rejected(void **state)
     fixture_deinit(&b);
 }
 
+/* The first case made OpenSSL write 8 bytes after the end of its buffer for the content key. */
+static void unsupported_recipient_is_rejected(void **state)
+{
+    (void)state;
+    const struct slice aes_wrap = SLICE_LIT("\x30\x0b\x06\x09\x60\x86\x48\x01\x65\x03\x04\x01\x2d");
+    const struct slice oaep = SLICE_LIT("\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x07\x30\x00");
+    const struct {
+        const char *name, *key;
+        struct slice pattern;
+        size_t offset;
+        uint8_t byte;
+    } rows[] = {
+        {"AES key wrap with padding", "ec.key", aes_wrap, 12, 0x08},
+        {"no key wrap algorithm", "ec.key", aes_wrap, 0, 0x04},
+        {"PKCS #1 v1.5 padding", "rsa.key", oaep, 10, 0x01},
+        {"no OAEP parameters", "rsa.key", oaep, 11, 0x05},
+    };
+    struct fixture b;
+    fixture_init(&b);
+    struct cms_recipients *r = readers(&b, "rsa.crt,ec.crt");
+    for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
+        struct slice seal;
+        struct rcbuf *object = rcbuf_from(SLICE_LIT("x"));
+        assert_int_equal(cms_encrypt(r, &object), 0);
+        uint8_t *at = memmem(object->data, object->len, rows[i].pattern.data, rows[i].pattern.len);
+        assert_non_null(at);
+        at[rows[i].offset] = rows[i].byte;
+        checksum_recompute(object);
+        if (cms_seal_find(rcbuf_slice(object), &seal) != ERR_CORRUPT ||
+            try_decrypt(&b, rows[i].key, object, SLICE_NULL) != ERR_CORRUPT) {
+            fail_msg("%s", rows[i].name);
+        }
+        rcbuf_unref(object);
+    }
+    cms_recipients_free(r);
+    fixture_deinit(&b);
+}
+
 static void put_encrypted_key(struct fixture *b)
 {
     BIO *out = BIO_new(BIO_s_mem());
@@ -299,6 +337,7 @@ int main(void)
         cmocka_unit_test(plaintext_object_passes_through),
         cmocka_unit_test(flipped_bit_is_rejected),
         cmocka_unit_test(unsupported_cipher_is_rejected),
+        cmocka_unit_test(unsupported_recipient_is_rejected),
         cmocka_unit_test(invalid_key_files_have_clear_errors),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -174,15 +174,17 @@ static int file_add(struct cms_recipients *r, struct env_disk *disk, const char 
     return err;
 }
 
-/* Reports an unusable certificate at startup instead of at the first upload. */
+/* Reports an unusable certificate at startup instead of at the first upload or restore. */
 static int recipients_check(const struct cms_recipients *r, struct buf *error)
 {
     for (size_t i = 0; i < r->count; i++) {
         const struct cms_recipients one = {.certs = {r->certs[i]}, .count = 1};
         struct rcbuf *object = rcbuf_from(SLICE_LIT("x"));
-        int err = cms_encrypt(&one, &object);
+        struct slice seal;
+        bool is_usable =
+            cms_encrypt(&one, &object) == 0 && cms_seal_find(rcbuf_slice(object), &seal) == 0;
         rcbuf_unref(object);
-        if (err != 0) {
+        if (!is_usable) {
             char name[SSL_TEXT_BYTES];
             (void)X509_NAME_oneline(X509_get_subject_name(r->certs[i]), name, sizeof(name));
             buf_printf(
@@ -331,6 +333,19 @@ int cms_key_load(struct env_disk *disk, const char *file, struct cms_key **out, 
 
 /* ---- parsing ---- */
 
+enum {
+    KEY_AGREEMENT_RECIPIENT = DER_CONTEXT | DER_CONSTRUCTED | 1,
+    OTHER_RECIPIENT = DER_CONTEXT | DER_CONSTRUCTED | 4,
+    ORIGINATOR = DER_CONTEXT | DER_CONSTRUCTED | 0,
+    OAEP_HASH = DER_CONTEXT | DER_CONSTRUCTED | 0,
+    OAEP_MASK = DER_CONTEXT | DER_CONSTRUCTED | 1,
+};
+
+/* 2.25.N, where N is a random UUID (ITU-T X.667), with its DER tag and length. */
+static const uint8_t SEAL_OID[] = {DER_OID, 20,   0x69, 0x83, 0x8d, 0xa1, 0xf8, 0xb7,
+                                   0xcb,    0xb3, 0xba, 0xba, 0xa5, 0x9d, 0xa4, 0x89,
+                                   0xfc,    0xbb, 0x85, 0x97, 0xe2, 0x14};
+
 /* AlgorithmIdentifier { aes256-GCM, GCMParameters { nonce, length of the tag } } */
 static bool is_our_cipher(struct slice algorithm)
 {
@@ -346,11 +361,75 @@ static bool is_our_cipher(struct slice algorithm)
            der_number(&params, &tag_bytes) && tag_bytes == TAG_BYTES && params.len == 0;
 }
 
+/* KeyTransRecipientInfo { version, issuer and serial, { rsaesOaep, parameters }, key }
+ * The hash functions depend on OpenSSL's defaults. We never write a label. */
+static bool is_our_key_transport(struct slice recipient)
+{
+    static const uint8_t OAEP[] = {0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x07};
+    struct slice algorithm;
+    struct slice oid;
+    struct slice params;
+    struct slice skipped;
+    int64_t version;
+    if (!der_number(&recipient, &version) || !der_read(&recipient, DER_SEQUENCE, &skipped) ||
+        !der_read(&recipient, DER_SEQUENCE, &algorithm) || !der_oid(&algorithm, &oid) ||
+        !slice_equal(oid, slice_make(OAEP, sizeof(OAEP))) ||
+        !der_read(&algorithm, DER_SEQUENCE, &params)) {
+        return false;
+    }
+    while (der_read(&params, OAEP_HASH, &skipped) || der_read(&params, OAEP_MASK, &skipped)) {
+    }
+    return params.len == 0;
+}
+
+/* KeyAgreeRecipientInfo { version, originator, { key derivation, { aes256-wrap } }, keys } */
+static bool is_our_key_agreement(struct slice recipient)
+{
+    static const uint8_t AES_256_WRAP[] = {0x60, 0x86, 0x48, 0x01, 0x65, 0x03, 0x04, 0x01, 0x2d};
+    struct slice originator;
+    struct slice algorithm;
+    struct slice oid;
+    struct slice wrap;
+    int64_t version;
+    return der_number(&recipient, &version) && der_read(&recipient, ORIGINATOR, &originator) &&
+           der_read(&recipient, DER_SEQUENCE, &algorithm) && der_oid(&algorithm, &oid) &&
+           der_read(&algorithm, DER_SEQUENCE, &wrap) && der_oid(&wrap, &oid) &&
+           slice_equal(oid, slice_make(AES_256_WRAP, sizeof(AES_256_WRAP))) && wrap.len == 0;
+}
+
+/* Checks the recipients, and points *out_seal at the seal, or at nothing. DER sorts a set by tag,
+ * so the kinds have this order. */
+static bool recipients_parse(struct slice recipients, struct slice *out_seal)
+{
+    const struct slice oid = slice_make(SEAL_OID, sizeof(SEAL_OID));
+    struct slice one;
+    while (der_read(&recipients, DER_SEQUENCE, &one)) {
+        if (!is_our_key_transport(one)) {
+            return false;
+        }
+    }
+    while (der_read(&recipients, KEY_AGREEMENT_RECIPIENT, &one)) {
+        if (!is_our_key_agreement(one)) {
+            return false;
+        }
+    }
+    *out_seal = SLICE_NULL;
+    if (recipients.len == 0) {
+        return true;
+    }
+    if (!der_read(&recipients, OTHER_RECIPIENT, &one) || !slice_has_prefix(one, oid)) {
+        return false;
+    }
+    one = slice_skip(one, oid.len);
+    return der_read(&one, DER_OCTETS, out_seal) && recipients.len == 0;
+}
+
 /* The parts of an encrypted object around its recipients. */
 struct envelope {
     struct slice type;    /* the encoded content type */
     struct slice version; /* encoded */
     struct slice recipients;
+    struct slice seal; /* inside the last recipient; empty if there is none */
     struct slice rest; /* the encoded content and tag */
 };
 
@@ -385,7 +464,8 @@ static bool envelope_parse(struct slice object, struct envelope *out)
         return false;
     }
     out->version.len -= data.len;
-    if (!der_read(&data, DER_SET, &out->recipients)) {
+    if (!der_read(&data, DER_SET, &out->recipients) ||
+        !recipients_parse(out->recipients, &out->seal)) {
         return false;
     }
     out->rest = data;
@@ -400,16 +480,6 @@ bool cms_is_encrypted(struct slice object)
 }
 
 /* ---- the seal ---- */
-
-enum {
-    KEY_AGREEMENT_RECIPIENT = DER_CONTEXT | DER_CONSTRUCTED | 1,
-    OTHER_RECIPIENT = DER_CONTEXT | DER_CONSTRUCTED | 4,
-};
-
-/* 2.25.N, where N is a random UUID (ITU-T X.667), with its DER tag and length. */
-static const uint8_t SEAL_OID[] = {DER_OID, 20,   0x69, 0x83, 0x8d, 0xa1, 0xf8, 0xb7,
-                                   0xcb,    0xb3, 0xba, 0xba, 0xa5, 0x9d, 0xa4, 0x89,
-                                   0xfc,    0xbb, 0x85, 0x97, 0xe2, 0x14};
 
 /* Puts a DER header before `front`, whose element continues for `more` bytes after it. */
 static void der_wrap(struct buf *front, uint8_t tag, size_t more)
@@ -477,25 +547,12 @@ void cms_checksum_update(struct rcbuf *object)
 
 int cms_seal_find(struct slice object, struct slice *out_seal)
 {
-    const struct slice oid = slice_make(SEAL_OID, sizeof(SEAL_OID));
     struct envelope envelope;
-    struct slice one;
     if (!checksum_strip(&object) || !envelope_parse(object, &envelope)) {
         return ERR_CORRUPT;
     }
-    *out_seal = SLICE_NULL;
-    /* DER sorts a set by tag, so the seal follows the real recipients. */
-    while (der_read(&envelope.recipients, DER_SEQUENCE, &one) ||
-           der_read(&envelope.recipients, KEY_AGREEMENT_RECIPIENT, &one)) {
-    }
-    if (envelope.recipients.len == 0) {
-        return 0;
-    }
-    if (!der_read(&envelope.recipients, OTHER_RECIPIENT, &one) || !slice_has_prefix(one, oid)) {
-        return ERR_CORRUPT;
-    }
-    one = slice_skip(one, oid.len);
-    return der_read(&one, DER_OCTETS, out_seal) ? 0 : ERR_CORRUPT;
+    *out_seal = envelope.seal;
+    return 0;
 }
 
 /* ---- decryption ---- */

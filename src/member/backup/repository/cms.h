@@ -7,9 +7,10 @@
  * hold only the certificates, so a compromised member cannot read earlier backups. `openssl cms
  * -decrypt` reads an object on any machine. A trailing SHA-256 exposes corruption without a key.
  *
- * Invariant: only the exact form that this file writes is passed to OpenSSL, with a 12-byte nonce
- * and a 16-byte tag. Anyone who can write to the repository controls both lengths. Long nonces have
- * overflowed a buffer in OpenSSL (CVE-2025-15467), and short tags can be guessed.
+ * Invariant: only the algorithms that this file writes are passed to OpenSSL: RSA-OAEP or AES key
+ * wrap for the content key, a 12-byte nonce and a 16-byte tag. Anyone who can write to the
+ * repository controls all of them. Long nonces (CVE-2025-15467) and key wrap with padding have
+ * overflowed buffers in OpenSSL, and short tags can be guessed.
  *
  * On error, the reason is appended to `error`.
  * Thread: any. Loading blocks on the disk. Encryption and decryption may run concurrently.
