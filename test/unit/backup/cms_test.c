@@ -277,9 +277,20 @@ static void put_encrypted_key(struct fixture *b)
     BIO_free(out);
 }
 
-static void put_signing_cert(struct fixture *b)
+static EVP_PKEY *dh_key_create(void)
 {
-    EVP_PKEY *key = EVP_PKEY_Q_keygen(NULL, NULL, "ED25519");
+    EVP_PKEY *key = NULL;
+    EVP_PKEY_CTX *ctx = EVP_PKEY_CTX_new_from_name(NULL, "DH", NULL);
+    assert_int_equal(EVP_PKEY_keygen_init(ctx), 1);
+    assert_int_equal(EVP_PKEY_CTX_set_group_name(ctx, "ffdhe2048"), 1);
+    assert_int_equal(EVP_PKEY_generate(ctx, &key), 1);
+    EVP_PKEY_CTX_free(ctx);
+    return key;
+}
+
+/* Writes a certificate for `key` to `file`, and frees the key. */
+static void put_cert_with_key(struct fixture *b, const char *file, EVP_PKEY *key)
+{
     X509 *cert = X509_dup(b->ec.x509);
     BIO *out = BIO_new(BIO_s_mem());
     char *data;
@@ -287,7 +298,7 @@ static void put_signing_cert(struct fixture *b)
     assert_true(X509_sign(cert, b->ec.key, EVP_sha256()) > 0); /* signing encodes it again */
     assert_int_equal(PEM_write_bio_X509(out, cert), 1);
     long len = BIO_get_mem_data(out, &data);
-    memfs_put(b->env.fs, "signing.crt", slice_make(data, (size_t)len));
+    memfs_put(b->env.fs, file, slice_make(data, (size_t)len));
     BIO_free(out);
     X509_free(cert);
     EVP_PKEY_free(key);
@@ -299,7 +310,8 @@ static void invalid_key_files_have_clear_errors(void **state)
     struct fixture b;
     fixture_init(&b);
     put_encrypted_key(&b);
-    put_signing_cert(&b);
+    put_cert_with_key(&b, "signing.crt", EVP_PKEY_Q_keygen(NULL, NULL, "ED25519"));
+    put_cert_with_key(&b, "dh.crt", dh_key_create());
     memfs_put(b.env.fs, "empty", SLICE_NULL);
     const struct {
         bool is_key;
@@ -311,6 +323,7 @@ static void invalid_key_files_have_clear_errors(void **state)
         {false, "rsa.key", "rsa.key contains no PEM certificate"},
         {false, "empty", "empty contains no PEM certificate"},
         {false, "signing.crt", "use a certificate with an RSA or EC key"},
+        {false, "dh.crt", "use a certificate with an RSA or EC key"},
         {true, "missing.key", "cannot read missing.key"},
         {true, "rsa.crt", "it is a certificate. Use the private key"},
         {true, "locked.key", "is protected by a passphrase"},

@@ -174,17 +174,28 @@ static int file_add(struct cms_recipients *r, struct env_disk *disk, const char 
     return err;
 }
 
+/* Returns true if objects that are encrypted to `cert` can be read again. */
+static bool is_usable(X509 *cert)
+{
+    /* OpenSSL encrypts to a PKCS #3 Diffie-Hellman key, but cannot decrypt with one. */
+    const EVP_PKEY *key = X509_get0_pubkey(cert);
+    if (key == NULL || EVP_PKEY_is_a(key, "DH") == 1) {
+        return false;
+    }
+    const struct cms_recipients one = {.certs = {cert}, .count = 1};
+    struct rcbuf *object = rcbuf_from(SLICE_LIT("x"));
+    struct slice seal;
+    bool is_readable =
+        cms_encrypt(&one, &object) == 0 && cms_seal_find(rcbuf_slice(object), &seal) == 0;
+    rcbuf_unref(object);
+    return is_readable;
+}
+
 /* Reports an unusable certificate at startup instead of at the first upload or restore. */
 static int recipients_check(const struct cms_recipients *r, struct buf *error)
 {
     for (size_t i = 0; i < r->count; i++) {
-        const struct cms_recipients one = {.certs = {r->certs[i]}, .count = 1};
-        struct rcbuf *object = rcbuf_from(SLICE_LIT("x"));
-        struct slice seal;
-        bool is_usable =
-            cms_encrypt(&one, &object) == 0 && cms_seal_find(rcbuf_slice(object), &seal) == 0;
-        rcbuf_unref(object);
-        if (!is_usable) {
+        if (!is_usable(r->certs[i])) {
             char name[SSL_TEXT_BYTES];
             (void)X509_NAME_oneline(X509_get_subject_name(r->certs[i]), name, sizeof(name));
             buf_printf(
