@@ -12,6 +12,7 @@
 #include <openssl/ec.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/rsa.h>
 
 #include "backup/repository/cms.h"
 #include "base/err.h"
@@ -99,6 +100,20 @@ static void checksum_recompute(struct rcbuf *object)
     object->data[len] = 0x04;
     object->data[len + 1] = SHA256_BYTES;
     sha256_finish(s, object->data + len + 2);
+}
+
+/* Encodes `cms` and appends a correct checksum. The caller owns the result. */
+static struct rcbuf *object_from_cms(CMS_ContentInfo *cms)
+{
+    BIO *out = BIO_new(BIO_s_mem());
+    assert_int_equal(i2d_CMS_bio(out, cms), 1);
+    assert_int_equal(BIO_write(out, (char[CHECKSUM_BYTES]){0}, CHECKSUM_BYTES), CHECKSUM_BYTES);
+    char *data;
+    long len = BIO_get_mem_data(out, &data);
+    struct rcbuf *object = rcbuf_from(slice_make(data, (size_t)len));
+    checksum_recompute(object);
+    BIO_free(out);
+    return object;
 }
 
 static void only_recipients_can_decrypt(void **state)
@@ -208,20 +223,13 @@ static void unsupported_cipher_is_rejected(void **state)
     const EVP_CIPHER *ciphers[] = {EVP_aes_256_cbc(), EVP_aes_128_gcm()};
     for (size_t i = 0; i < ARRAY_LEN(ciphers); i++) {
         BIO *in = BIO_new_mem_buf("x", 1);
-        BIO *out = BIO_new(BIO_s_mem());
         CMS_ContentInfo *cms = CMS_encrypt(to, in, ciphers[i], CMS_BINARY);
         assert_non_null(cms);
-        assert_int_equal(i2d_CMS_bio(out, cms), 1);
-        assert_int_equal(BIO_write(out, (char[CHECKSUM_BYTES]){0}, CHECKSUM_BYTES), CHECKSUM_BYTES);
-        char *data;
-        long len = BIO_get_mem_data(out, &data);
-        struct rcbuf *object = rcbuf_from(slice_make(data, (size_t)len));
-        checksum_recompute(object);
+        struct rcbuf *object = object_from_cms(cms);
         assert_int_equal(try_decrypt(&b, "rsa.key", object, SLICE_NULL), ERR_CORRUPT);
         rcbuf_unref(object);
         CMS_ContentInfo_free(cms);
         BIO_free(in);
-        BIO_free(out);
     }
     sk_X509_free(to);
     fixture_deinit(&b);
@@ -261,6 +269,57 @@ static void unsupported_recipient_is_rejected(void **state)
         }
         rcbuf_unref(object);
     }
+    cms_recipients_free(r);
+    fixture_deinit(&b);
+}
+
+/* Encrypts "x" to the RSA key with OAEP, and decrypts it. `label` may be NULL. */
+static int decrypt_with_oaep_label(struct fixture *b, const char *label)
+{
+    const unsigned flags = CMS_BINARY | CMS_PARTIAL;
+    BIO *in = BIO_new_mem_buf("x", 1);
+    CMS_ContentInfo *cms = CMS_encrypt(NULL, NULL, EVP_aes_256_gcm(), flags);
+    CMS_RecipientInfo *info = CMS_add1_recipient_cert(cms, b->rsa.x509, CMS_KEY_PARAM);
+    EVP_PKEY_CTX *ctx = CMS_RecipientInfo_get0_pkey_ctx(info);
+    assert_true(EVP_PKEY_CTX_set_rsa_padding(ctx, RSA_PKCS1_OAEP_PADDING) > 0);
+    if (label != NULL) {
+        int len = (int)strlen(label);
+        assert_true(EVP_PKEY_CTX_set0_rsa_oaep_label(ctx, OPENSSL_strdup(label), len) > 0);
+    }
+    assert_int_equal(CMS_final(cms, in, NULL, flags), 1);
+    struct rcbuf *object = object_from_cms(cms);
+    int err = try_decrypt(b, "rsa.key", object, SLICE_LIT("x"));
+    rcbuf_unref(object);
+    CMS_ContentInfo_free(cms);
+    BIO_free(in);
+    return err;
+}
+
+static void oaep_label_is_rejected(void **state)
+{
+    (void)state;
+    struct fixture b;
+    fixture_init(&b);
+    assert_int_equal(decrypt_with_oaep_label(&b, NULL), 0);
+    assert_int_equal(decrypt_with_oaep_label(&b, "label"), ERR_CORRUPT);
+    fixture_deinit(&b);
+}
+
+static void recipient_after_the_seal_is_rejected(void **state)
+{
+    (void)state;
+    struct fixture b;
+    fixture_init(&b);
+    struct cms_recipients *r = readers(&b, "rsa.crt");
+    struct rcbuf *object = rcbuf_from(SLICE_LIT("x"));
+    assert_int_equal(cms_encrypt(r, &object), 0);
+    (void)cms_seal_insert(&object, SLICE_LIT("first"));
+    cms_checksum_update(object);
+    assert_int_equal(try_decrypt(&b, "rsa.key", object, SLICE_LIT("x")), 0);
+    (void)cms_seal_insert(&object, SLICE_LIT("second"));
+    cms_checksum_update(object);
+    assert_int_equal(try_decrypt(&b, "rsa.key", object, SLICE_LIT("x")), ERR_CORRUPT);
+    rcbuf_unref(object);
     cms_recipients_free(r);
     fixture_deinit(&b);
 }
@@ -351,6 +410,8 @@ int main(void)
         cmocka_unit_test(flipped_bit_is_rejected),
         cmocka_unit_test(unsupported_cipher_is_rejected),
         cmocka_unit_test(unsupported_recipient_is_rejected),
+        cmocka_unit_test(oaep_label_is_rejected),
+        cmocka_unit_test(recipient_after_the_seal_is_rejected),
         cmocka_unit_test(invalid_key_files_have_clear_errors),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
