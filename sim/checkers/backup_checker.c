@@ -10,7 +10,8 @@
  * - B7: the latest point can be restored, regardless of clock faults.
  * - B8: whichever members uploaded, even two at once, the repository has one history, complete base
  *   backups, and the data of a majority of the members. The one exception is a first timeline
- *   whose ID no peer has learned. The cluster must report that conflict.
+ *   that ends within TIMELINE_LEARNED_S, so that its peers may not know its ID. The cluster must
+ *   report that conflict.
  *
  * B2 and the rest of B3 and B7 are in backup_faults.c.
  */
