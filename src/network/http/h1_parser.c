@@ -59,6 +59,7 @@ static int on_headers(lib_parser *lib)
     /* Handlers perform upgrades themselves (net_http_upgrade), and h2c is ignored (client-api
      * 4.1). */
     lib->upgrade = 0;
+    p->is_in_body = true;
     int rv = callback_result(p, p->events->on_headers(p->arg, &skip_body));
     if (rv != 0) {
         return rv;
@@ -69,12 +70,16 @@ static int on_headers(lib_parser *lib)
 static int on_body(lib_parser *lib, const char *at, size_t len)
 {
     struct h1_parser *p = lib->data;
+    if (len == 0) { /* llhttp resumed without new input */
+        return 0;
+    }
     return callback_result(p, p->events->on_body(p->arg, slice_make(at, len)));
 }
 
 static int on_complete(lib_parser *lib)
 {
     struct h1_parser *p = lib->data;
+    p->is_in_body = false;
     return callback_result(p, p->events->on_complete(p->arg));
 }
 
@@ -97,16 +102,29 @@ void h1_parser_init(struct h1_parser *p, bool is_request, const struct h1_parser
     p->arg = arg;
 }
 
+/* After a pause at the last byte of a message, llhttp reports the end only in its next run. That byte
+ * counts as unused, as with http_parser, so that the caller has something to resume with. */
+static size_t used_before_pause(struct h1_parser *p, struct slice bytes)
+{
+    size_t used = (size_t)(llhttp_get_error_pos(&p->lib) - (const char *)bytes.data);
+    p->repeated_bytes = p->is_in_body && used == bytes.len ? 1 : 0;
+    return used - p->repeated_bytes;
+}
+
 int h1_parser_feed(struct h1_parser *p, struct slice bytes, size_t *out_used)
 {
+    ensure(bytes.len > 0);
+    const char *start = (const char *)bytes.data + p->repeated_bytes;
+    size_t len = bytes.len - p->repeated_bytes;
+    p->repeated_bytes = 0;
     llhttp_resume(&p->lib);
-    llhttp_errno_t rv = llhttp_execute(&p->lib, (const char *)bytes.data, bytes.len);
+    llhttp_errno_t rv = llhttp_execute(&p->lib, start, len);
     if (rv == HPE_OK) {
         *out_used = bytes.len;
         return 0;
     }
     if (rv == HPE_PAUSED) {
-        *out_used = (size_t)(llhttp_get_error_pos(&p->lib) - (const char *)bytes.data);
+        *out_used = used_before_pause(p, bytes);
         return 0;
     }
     if (p->err != 0) {
@@ -166,10 +184,7 @@ void h1_parser_init(struct h1_parser *p, bool is_request, const struct h1_parser
 
 int h1_parser_feed(struct h1_parser *p, struct slice bytes, size_t *out_used)
 {
-    if (bytes.len == 0) { /* the library would treat this as the end of input */
-        *out_used = 0;
-        return 0;
-    }
+    ensure(bytes.len > 0); /* the library would treat none as the end of input */
     if (HTTP_PARSER_ERRNO(&p->lib) == HPE_PAUSED) {
         http_parser_pause(&p->lib, 0);
     }

@@ -33,20 +33,23 @@ struct h1_parser {
 #ifdef CAIRN_LLHTTP
     llhttp_t lib;
     llhttp_settings_t settings;
-    bool is_pausing; /* the current callback will return HPE_PAUSED */
+    bool is_pausing;       /* the current callback will return HPE_PAUSED */
+    size_t repeated_bytes; /* parsed already, but the next input starts with them; 0 or 1 */
 #else
     http_parser lib;
 #endif
     const struct h1_parser_events *events;
     void *arg;
-    int err; /* returned by a callback */
+    int err;         /* returned by a callback */
+    bool is_in_body; /* from on_headers until on_complete */
 };
 
 /* Initializes a parser for requests or responses. The struct must not move afterward. */
 void h1_parser_init(struct h1_parser *p, bool is_request, const struct h1_parser_events *events,
                     void *arg);
-/* Parses `bytes`. *out_used is less than bytes.len only after a pause. Returns 0, a callback's
- * error or ERR_MALFORMED. */
+/* Parses `bytes`, which must not be empty. *out_used is less than bytes.len only after a pause, and
+ * the next call must start with the rest. There is always a rest if only on_complete is still due.
+ * Returns 0, a callback's error or ERR_MALFORMED. */
 MUST_USE int h1_parser_feed(struct h1_parser *p, struct slice bytes, size_t *out_used);
 /* Reports the end of input, which completes a response without a length. Returns ERR_TRUNCATED
  * inside any other message. */

@@ -25,6 +25,7 @@ struct fixture {
     struct buf body;
     char path[32];
     bool responds_early, responds_late;
+    bool pauses; /* pause the body after the head and after each piece */
 };
 
 static void pump(struct fixture *f)
@@ -73,6 +74,9 @@ static void on_request(void *arg, const struct h1_head *head)
     buf_clear(&f->body);
     f->responds_early = strncmp(f->path, "/early", 6) == 0;
     f->responds_late = strncmp(f->path, "/late", 5) == 0;
+    if (f->pauses) {
+        h1_server_body_pause(f->s);
+    }
     if (strcmp(f->path, "/upgrade") == 0) {
         h1_server_upgrade(f->s, NULL, 0);
     } else if (f->responds_early) {
@@ -83,7 +87,11 @@ static void on_request(void *arg, const struct h1_head *head)
 static void on_body(void *arg, struct slice bytes)
 {
     struct fixture *f = arg;
+    assert_true(bytes.len > 0);
     buf_append_slice(&f->body, bytes);
+    if (f->pauses) {
+        h1_server_body_pause(f->s);
+    }
     if (strcmp(f->path, "/upgrade") == 0) {
         h1_server_write(f->s, bytes);
     }
@@ -279,6 +287,50 @@ static void a_paused_body_waits(void **state)
     assert_int_equal(f.body.len, 6);
     assert_non_null(strstr(buf_cstr(&f.out), "abcdef"));
     teardown(&f);
+}
+
+/* Resumes the body often enough for one pause per byte. */
+static void feed_with_pauses(struct fixture *f, struct slice in, size_t step)
+{
+    for (size_t at = 0; at < in.len; at += step) {
+        size_t len = in.len - at < step ? in.len - at : step;
+        h1_server_recv(f->s, slice_make(in.data + at, len));
+        for (size_t i = 0; i <= len; i++) {
+            h1_server_body_resume(f->s);
+            pump(f);
+        }
+    }
+}
+
+/* With llhttp, a request that was paused at its last byte never ended. */
+static void a_pause_at_any_byte_loses_nothing(void **state)
+{
+    (void)state;
+    const struct slice requests[] = {
+        SLICE_LIT("GET /p HTTP/1.1\r\nHost: x\r\n\r\n"),
+        SLICE_LIT("POST /p HTTP/1.1\r\nHost: x\r\nContent-Length: 6\r\n\r\nabcdef"),
+        SLICE_LIT("POST /p HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
+                  "2\r\nab\r\n4\r\ncdef\r\n0\r\n\r\n"),
+    };
+    for (size_t i = 0; i < ARRAY_LEN(requests); i++) {
+        struct buf twice = BUF_INIT;
+        buf_append_slice(&twice, requests[i]);
+        buf_append_slice(&twice, requests[i]);
+        struct fixture want;
+        setup(&want);
+        feed(&want, buf_slice(&twice), twice.len);
+        for (size_t step = 1; step <= twice.len; step++) {
+            struct fixture f;
+            setup(&f);
+            f.pauses = true;
+            feed_with_pauses(&f, buf_slice(&twice), step);
+            assert_string_equal(buf_cstr(&f.out), buf_cstr(&want.out));
+            assert_true(h1_server_is_idle(f.s));
+            teardown(&f);
+        }
+        teardown(&want);
+        buf_deinit(&twice);
+    }
 }
 
 static void headers_are_bounded(void **state)
@@ -533,6 +585,7 @@ int main(void)
         cmocka_unit_test(held_input_is_bounded),
         cmocka_unit_test(pipelined_responses_are_bounded),
         cmocka_unit_test(a_paused_body_waits),
+        cmocka_unit_test(a_pause_at_any_byte_loses_nothing),
         cmocka_unit_test(headers_are_bounded),
         cmocka_unit_test(an_unwanted_body_is_dropped_up_to_a_bound),
         cmocka_unit_test(drain_ends_an_idle_session_and_closes_a_busy_one),
