@@ -49,7 +49,8 @@ BEGIN_S = 2.0
 MASKS = [
     # These IDs are printed with %16x, so short ones are padded with spaces.
     (re.compile(r'(?<=(?:ember|uster) ) {1,3}(?=[0-9a-f]{13,15}\b)'), ''),
-    (re.compile(r'\b\d{17,20}\b'), 'ID'),
+    # One random ID in 1,800 has fewer than 17 decimal digits, and as many have no letter in hexadecimal.
+    (re.compile(r'\b\d{13,20}\b'), 'ID'),
     (re.compile(r'\b(?=[0-9a-f]*[a-f])(?=[0-9a-f]*[0-9])[0-9a-f]{13,16}\b'), 'ID'),
     (re.compile(r'\b\d+m\d+(\.\d+)?s\b'), 'TIME'),
     (re.compile(r'\b\d+(\.\d+)?(µs|ns|ms|s)\b'), 'TIME'),
