@@ -214,6 +214,8 @@ static nghttp2_session *reference_create(struct run *r)
     nghttp2_option *options;
     ensure(nghttp2_option_new(&options) == 0);
     nghttp2_option_set_no_rfc9113_leading_and_trailing_ws_validation(options, 1); /* as etcd */
+    /* Otherwise it reports a setting that overflows the window of a closed stream. */
+    nghttp2_option_set_no_closed_streams(options, 1);
     ensure(nghttp2_session_server_new2(&s, callbacks, r, options) == 0);
     nghttp2_option_del(options);
     nghttp2_session_callbacks_del(callbacks);
